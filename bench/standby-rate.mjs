@@ -58,7 +58,7 @@ async function prepare(gb) {
 }
 
 async function receive(id, stream) {
-  await standby.receive({ id, sealedBy: '' }, stream)
+  await standby.receive({ id, sealedBy: '' }, { stream })
   await standby.prune(id)
 }
 

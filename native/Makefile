@@ -58,7 +58,7 @@ TABLES    := $(OUT)/gen/syscall-tables.c
 SCMP_H    := $(shell pkg-config --variable=includedir libseccomp 2>/dev/null || echo /usr/include)/seccomp-syscalls.h
 
 PRODUCTS  := $(addprefix $(OUT)/,shoal-shim shoal-runtime shoal-init shoal-httpd shoal-lab-enter shoal-relay shoal-resolver shoal-compress shoal-lease shoal-layer shoal-logs shoal-tls shoal-seccomp shoal.node)
-TOOLS     := $(addprefix $(OUT)/,kill-at old-kernel cgroup-values)
+TOOLS     := $(addprefix $(OUT)/,kill-at old-kernel detect-changes cgroup-values)
 all: $(PRODUCTS) $(if $(SYSROOT),,$(TOOLS))
 
 ifdef SYSROOT
@@ -134,8 +134,8 @@ $(OUT)/fuzz: $(TABLES) fuzz/fuzz.c $(LIB_C) $(HEADERS)
 	@mkdir -p $(OUT)
 	$(SAN) -o $@ $(filter %.c,$^) -lm
 fuzz: $(OUT)/fuzz
-# For the tests that kill at each system call, and those of older kernels.
-$(OUT)/kill-at $(OUT)/old-kernel: $(OUT)/%: fuzz/%.c
+# For the tests that kill at each system call, those of older kernels, and that of changes to a volume.
+$(OUT)/kill-at $(OUT)/old-kernel $(OUT)/detect-changes: $(OUT)/%: fuzz/%.c
 	@mkdir -p $(OUT)
 	gcc -std=gnu11 -O1 -D_GNU_SOURCE $(WARN) -o $@ $<
 $(OUT)/shoal-shim-san: $(TABLES) $(LIB_C) $(SHIM_C) $(HEADERS)

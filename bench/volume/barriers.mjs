@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { SnapshotSpacing } from '../../build/src/worker/barriers/rules.js'
+import { SnapshotSpacing } from '../../build/src/worker/volumes/standby/spacing.js'
 
 /** The standby's side of write barriers: each commit waits for a snapshot that is requested after it. */
 export class Barriers {
@@ -22,7 +22,8 @@ export class Barriers {
     signal.addEventListener('abort', () => this.#wake())
     while (!signal.aborted) {
       if (this.#committedMs.length === 0) await new Promise((resolve) => (this.#wake = resolve))
-      await sleep(this.#spacing.take(performance.now()))
+      await sleep(this.#spacing.delayMs(performance.now()))
+      this.#spacing.take(performance.now())
       const covered = this.#committedMs.splice(0)
       await sendSnapshot()
       this.waits.push(...covered.map((committedMs) => ({ committedMs, waitMs: Date.now() - committedMs })))

@@ -164,7 +164,7 @@ export class Protection {
     // The daemon begins a send between two relocations.
     await this.#balancer.exclusively(this.volume.home, async () => {})
     const stream = isUnchanged ? this.#sendWithoutData(id, parentId) : this.home.send({ id, parentId })
-    await this.standby.receive({ id, sealedBy: '' }, stream)
+    await this.standby.receive({ id, sealedBy: '' }, { stream })
     const storedMs = performance.now() - requestedMs
     await this.standby.prune(id)
     // The home does this after the standby's acknowledgement.

@@ -301,6 +301,9 @@ int create_freeze_mount_points(const char *top);
 int command_nocow(const char *source);
 int command_nocow_convert(const char *directory);
 int command_set_received(const char *snapshot);
+/* Whether a subvolume has others in it, which a snapshot leaves out. */
+bool has_subvolumes(int fd, const char *path);
+int command_unchanged(const char *source, const char *snapshot);
 int command_get_version(char **directories, int count);
 int command_set_version(const char *directory, const char *record);
 int command_exchange(const char *first, const char *second);

@@ -245,6 +245,8 @@ static int run(int argc, char **argv)
 		snapshot.n_cgroups = argc - optind;
 		return command_snapshot(&snapshot);
 	}
+	if (strcmp(command, "unchanged") == 0)
+		return command_unchanged(source, need(apply.root, "root"));
 	if (strcmp(command, "delete-subvolume") == 0)
 		return command_delete_subvolume(need(apply.root, "root"), need(pack.name, "name"));
 	if (strcmp(command, "wait-deleted") == 0)

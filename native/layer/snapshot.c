@@ -82,8 +82,8 @@ static int create_in_child(int parent, struct btrfs_ioctl_vol_args_v2 *args, con
 	return waitpid(child, &status, WNOHANG) == child && WIFEXITED(status) ? WEXITSTATUS(status) : EINTR;
 }
 
-/* Whether a subvolume has others in it, which a snapshot leaves out. The root tree has a reference to each. */
-static bool has_subvolumes(int fd, const char *path)
+/* The root tree has a reference to each. */
+bool has_subvolumes(int fd, const char *path)
 {
 	struct btrfs_ioctl_ino_lookup_args own = { .objectid = BTRFS_FIRST_FREE_OBJECTID };
 	if (ioctl(fd, BTRFS_IOC_INO_LOOKUP, &own) < 0)

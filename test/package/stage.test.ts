@@ -58,7 +58,8 @@ test('a package has what hosts run, and nothing that serves development', (t) =>
     files.filter((f) => /\.(ts|map|o|c|cc|tsbuildinfo)$|(^|\/)(test|node_modules|fuzz|obj|gen)\//.test(f)),
     [],
   )
-  for (const tool of ['kill-at', 'old-kernel', 'cgroup-values']) t.false(files.includes(`build/native/${tool}`), tool)
+  for (const tool of ['kill-at', 'old-kernel', 'detect-changes', 'cgroup-values'])
+    t.false(files.includes(`build/native/${tool}`), tool)
 })
 
 test('programs may be executed by all, and changed by nobody but their owner', (t) => {

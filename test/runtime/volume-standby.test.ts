@@ -1,11 +1,22 @@
 // Snapshots between two data roots on real btrfs. The standby's is on a lab host's disk, which can lose unflushed writes.
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { systemClock as clock, newObjectId, nullLogger, systemRng } from '../../src/common/index.js'
+import { volumeLoopDevices } from '../../src/common/mount-table.js'
 import { discardUnflushedWrites, mountDisk, unmountDisk } from '../../src/lab/host-disk.js'
 import { unmountBelow } from '../../src/lab/kernel.js'
 import type { LabHost } from '../../src/lab/plan.js'
@@ -13,6 +24,7 @@ import { createVolumeService, type VolumeService } from '../../src/runtime/index
 import { LayerTool } from '../../src/runtime/snapshot/layer-tool.js'
 import { ImageSnapshots } from '../../src/runtime/volume/image-snapshots.js'
 import { VolumeImage } from '../../src/runtime/volume/volume-image.js'
+import { CLONE_FAILURE } from '../../src/worker/volumes/standby/receiver.js'
 import { requireBtrfs } from '../support/btrfs.js'
 import { requireRoot } from '../support/root.js'
 import { LAYER_TOOL } from './image-kit.js'
@@ -57,14 +69,14 @@ const fileOn = ({ copies }: VolumeService, name = 'file'): string => join(copies
 async function sync(
   { copies: from }: VolumeService,
   { copies: to }: VolumeService,
-  { isFull = false, breaks = false, pointIds = [] as string[] } = {},
+  { isFull = false, breaks = false, keepsHoles = true, pointIds = [] as string[] } = {},
 ): Promise<number> {
   const [id, parentId] = [newObjectId(), isFull ? '' : (to.snapshots.newest(COPY)?.id ?? '')]
   const times = { requestedMs: clock.monotonic(), requestedWallMs: clock.now() }
   const snapshot = { id, ...times, sealedBy: await from.snapshots.take('db', id) }
   let bytes = 0
   async function* stream(): AsyncIterable<Uint8Array> {
-    for await (const chunk of from.snapshots.send('db', { id, parentId }, new AbortController().signal)) {
+    for await (const chunk of from.snapshots.send('db', { id, parentId, keepsHoles }, new AbortController().signal)) {
       bytes += chunk.length
       if (breaks && bytes > MIB) throw new Error('broken')
       yield chunk
@@ -94,6 +106,99 @@ test.serial('an acknowledged snapshot survives a power failure of the standby', 
   t.is(rebooted.copies.snapshots.newest(COPY)?.id, id)
   await rebooted.copies.activate(COPY, IDENTITY)
   t.true(readFileSync(fileOn(rebooted)).equals(data))
+})
+
+test.serial('a home finds each kind of write since a snapshot, and takes no read for one', async (t) => {
+  const { home } = await setUp(t)
+  const top = join(dirname(home.copies.get('db')!.mountpoint), 'fs')
+  const { stdout, stderr, status } = spawnSync(join(dirname(LAYER_TOOL), 'detect-changes'), [LAYER_TOOL, top])
+  t.is(status, 0, `${stdout}${stderr}`)
+  t.regex(String(stdout), /^ok: mmap$/m)
+})
+
+test.serial('a volume counts as changed unless the snapshot is one of its present subvolume', async (t) => {
+  const { home, standby } = await setUp(t)
+  const { snapshots, points } = home.copies
+  const [pointId, ofPoint] = [newObjectId(), newObjectId()]
+  await points.take('db', { id: pointId, reason: 'deploy', revisionId: '', retentionMs: 60_000 })
+  await sync(home, standby)
+  const { id } = standby.copies.snapshots.newest(COPY)!
+  await snapshots.take('db', ofPoint, pointId)
+  const answers = await Promise.all(
+    [id, ofPoint, newObjectId(), '..'].map((other) => snapshots.isUnchanged('db', other)),
+  )
+  t.deepEqual(answers, [true, false, false, false])
+  await points.prepareRestore('db', { id: 'restore', pointId, members: [] })
+  await points.endRestore('db', 'restore')
+  t.false(await snapshots.isUnchanged('db', id))
+})
+
+test.serial('an unchanged volume causes no write to either disk, and only a durable confirmation lasts', async (t) => {
+  const { home, standby, root, losePower } = await setUp(t)
+  const { snapshots } = standby.copies
+  await sync(home, standby)
+  const { id } = snapshots.newest(COPY)!
+  const confirm = (requestedWallMs: number, isDurable: boolean): Promise<void> => {
+    const times = { requestedMs: clock.monotonic(), requestedWallMs }
+    return snapshots.confirm(COPY, id, { ...times, isDurable, sizeBytes: 320 * MIB, record: {} })
+  }
+  await confirm(1000, true)
+  const images = [dirname(home.copies.get('db')!.mountpoint), join(root, '.standby', COPY)].map(
+    (directory) => new VolumeImage(directory, new LayerTool(LAYER_TOOL)),
+  )
+  t.is(await images[1]!.fileBytes(), 320 * MIB)
+  const writtenSectors = (): string[] =>
+    images.map(({ top }) => {
+      const device = basename(volumeLoopDevices([top])[0]!)
+      return readFileSync(`/sys/block/${device}/stat`, 'utf8').trim().split(/\s+/)[6]!
+    })
+  const writes = async (): Promise<boolean> => {
+    for (const image of images) await image.flush()
+    const before = String(writtenSectors())
+    for (let i = 0; i < 5; i++) {
+      t.true(await home.copies.snapshots.isUnchanged('db', id))
+      await confirm(2000, false)
+    }
+    for (const image of images) await image.flush()
+    return String(writtenSectors()) !== before
+  }
+  // The kernel may still be cleaning up after the first copy.
+  t.false((await writes()) && (await writes()) && (await writes()))
+  writeFileSync(fileOn(home), randomBytes(2 * MIB))
+  await t.throwsAsync(sync(home, standby, { breaks: true }))
+  t.is(snapshots.newest(COPY)!.requestedWallMs, 2000)
+  await t.throwsAsync(snapshots.confirm(COPY, newObjectId(), {} as never), { code: 'noSnapshot' })
+  t.like((await losePower()).copies.snapshots.newest(COPY), { id, requestedWallMs: 1000 })
+})
+
+test.serial('changed holes that are larger than the standby arrive as holes', async (t) => {
+  const { home, standby } = await setUp(t)
+  const sh = (script: string): unknown => execFileSync('sh', ['-ec', script], { cwd: fileOn(home, '') })
+  sh('for f in grown punched short; do head -c 4M /dev/urandom >$f; done; mkdir old; cp short old/moved')
+  await sync(home, standby)
+  sh(`truncate -s 300M grown; echo end >>grown; fallocate -p -o 5000 -l 3M punched; fallocate -o 4M -l 8M punched
+    truncate -s 5 short; truncate -s 3000001 short; fallocate -p -o 0 -l 4M old/moved; mv old new
+    head -c 1000001 /dev/zero >zeros; head -c 4095 /dev/zero >few; echo between | cat zeros - zeros >mixed`)
+  t.true((await sync(home, standby)) < MIB)
+  await standby.copies.activate(COPY, IDENTITY)
+  t.notThrows(() => sh(`diff -r . ${fileOn(standby, '')}/`))
+  const [there, here] = [statSync(fileOn(standby, 'grown')), statSync(fileOn(home, 'grown'))]
+  t.deepEqual([there.blocks * 512 < 5 * MIB, there.mtimeMs], [true, here.mtimeMs])
+  t.deepEqual(readdirSync(dirname(realpathSync(fileOn(standby, '')))), ['_data'])
+})
+
+test.serial("a former home's nodatacow file refuses a hole with the known error, and accepts zeros", async (t) => {
+  const { home, standby } = await setUp(t)
+  execFileSync('sh', ['-ec', 'touch $0; chattr +C $0; head -c 1M /dev/urandom >$0', fileOn(home)])
+  await home.copies.seal('db', 'move')
+  await sync(home, standby)
+  await standby.copies.activate(COPY, IDENTITY)
+  await home.copies.snapshots.demote('db', COPY)
+  execFileSync('fallocate', ['--punch-hole', '--length', '1M', fileOn(standby)])
+  await t.throwsAsync(sync(standby, home), { message: CLONE_FAILURE })
+  await sync(standby, home, { keepsHoles: false })
+  await home.copies.activate(COPY, IDENTITY)
+  t.true(readFileSync(fileOn(home)).equals(Buffer.alloc(MIB)))
 })
 
 test.serial('a snapshot soon after another takes one commit, and has the unflushed writes', async (t) => {

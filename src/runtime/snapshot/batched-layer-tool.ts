@@ -2,8 +2,8 @@ import type { Clock, Timer } from '../../common/index.js'
 import { LayerBatch } from './layer-batch.js'
 import { LayerTool } from './layer-tool.js'
 
-/** How long a batch process waits for the next command, in ms. */
-const IDLE_MS = 5000
+/** How long a batch process waits for the next command, in ms. It outlasts a standby's usual interval. */
+const IDLE_MS = 15_000
 
 /** Runs commands in a batch process that it keeps between them. Concurrent commands get one each, so none waits for another. */
 export class BatchedLayerTool extends LayerTool {

@@ -7,7 +7,8 @@ import { mountTable } from '../../common/mount-table.js'
 import { POINT_USAGE_PERCENT_MAX } from '../../common/rules/restore-points.js'
 import { ImagePoints } from './image-points.js'
 import { run, startProgram } from './programs.js'
-import type { IncomingPoint } from './standby-contract.js'
+import { withHoles } from './send-holes.js'
+import type { IncomingPoint, SendOptions } from './standby-contract.js'
 import type { VolumeImage, WithWriters } from './volume-image.js'
 
 /** Names the newest complete snapshot. A failed receive leaves a subvolume too, so nothing else counts. */
@@ -68,11 +69,17 @@ export class ImageSnapshots {
     )
   }
 
-  async *send({ id, parentId }: { id: string; parentId: string }, signal: AbortSignal): AsyncIterable<Uint8Array> {
+  /** Whether the snapshot has all that was written to `live` before this call. @throws if either is missing, or the flush fails */
+  async isUnchanged(id: string): Promise<boolean> {
+    const args = ['--source', this.#live, '--root', this.#path(id)]
+    return (await this.image.tool.run('unchanged', args)).isUnchanged === true
+  }
+
+  async *send({ id, parentId, keepsHoles }: SendOptions, signal: AbortSignal): AsyncIterable<Uint8Array> {
     const parent = parentId === '' ? [] : ['-p', this.#path(parentId)]
     const sender = startProgram('btrfs', ['send', ...parent, this.#path(id)], signal)
     try {
-      yield* sender.stdout
+      yield* keepsHoles ? withHoles(sender.stdout) : sender.stdout
       await sender.done
     } finally {
       await sender.kill()
@@ -101,11 +108,15 @@ export class ImageSnapshots {
     return volumeUsedPercent({ usedBytes: blocks - bfree, availableBytes: bavail }) >= POINT_USAGE_PERCENT_MAX
   }
 
-  async #receive(id: string, { stream, pointIds = [] }: Incoming): Promise<void> {
+  /** Deletes a standby's other restore points. They must not take the space that the snapshots need. */
+  async retainPoints(pointIds: readonly string[] = []): Promise<void> {
+    await new ImagePoints(this.image).retain(pointIds.length > 0 && (await this.#isLowOnSpace()) ? [] : pointIds)
+  }
+
+  async #receive(id: string, { stream, pointIds }: Incoming): Promise<void> {
     // A former home's would be promoted in place of this snapshot.
     await this.image.removeSubvolume(this.#live)
-    // Restore points must not take the space that the snapshots need.
-    await new ImagePoints(this.image).retain(pointIds.length > 0 && (await this.#isLowOnSpace()) ? [] : pointIds)
+    await this.retainPoints(pointIds)
     await mkdir(this.#directory, { recursive: true })
     // After a move, this host has sent the parent. btrfs-progs before 6.10.1 clones only from snapshots that were received.
     const parent = await this.readMark()

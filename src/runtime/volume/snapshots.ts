@@ -11,7 +11,14 @@ import type { ImageMonitor } from './image-monitor.js'
 import { ImagePoints } from './image-points.js'
 import { ImageSnapshots, type Mark } from './image-snapshots.js'
 import { SnapshotReaders } from './snapshot-readers.js'
-import type { IncomingPoint, IncomingSnapshot, StandbySnapshot, VolumeSnapshots } from './standby-contract.js'
+import type {
+  Confirmation,
+  IncomingPoint,
+  IncomingSnapshot,
+  SendOptions,
+  StandbySnapshot,
+  VolumeSnapshots,
+} from './standby-contract.js'
 import { VolumeImage, type WithWriters, withoutWorkSpace } from './volume-image.js'
 
 /** The host's present boot. */
@@ -62,9 +69,14 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
 
   list = (name: string): Promise<readonly string[]> => this.#ofVolume(name).list()
 
-  async *send(name: string, ids: { id: string; parentId: string }, signal: AbortSignal): AsyncIterable<Uint8Array> {
+  isUnchanged(name: string, id: string): Promise<boolean> {
+    // If the cause lasts, the snapshot that is taken instead reports it.
+    return this.modules.locks.run(name, () => this.#ofVolume(name).isUnchanged(id)).catch(() => false)
+  }
+
+  async *send(name: string, options: SendOptions, signal: AbortSignal): AsyncIterable<Uint8Array> {
     const snapshots = this.#ofVolume(name)
-    const chunks = snapshots.send(ids, signal)[Symbol.asyncIterator]()
+    const chunks = snapshots.send(options, signal)[Symbol.asyncIterator]()
     try {
       // Once the send has begun, a kernel that cannot do both refuses the balance.
       let next = await this.modules.monitor.balancer.exclusively(snapshots.image, () => chunks.next())
@@ -115,7 +127,9 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
     try {
       await snapshots.image.mount()
       const mark = await snapshots.readMark()
-      if (mark) return void this.#newest.set(copyId, this.#snapshotOf(mark))
+      // The time in memory may be later than the mark's.
+      if (mark && mark.id !== this.#newest.get(copyId)?.id) this.#newest.set(copyId, this.#snapshotOf(mark))
+      if (mark) return
     } catch (caught) {
       logger.error('failed to open the standby of a volume', { copyId, error: ShoalError.from(caught).message })
     }
@@ -124,18 +138,43 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
 
   async receive(copyId: string, incoming: IncomingSnapshot): Promise<void> {
     await (incoming.isIncremental ? this.#receiveChanges(copyId, incoming) : this.#receiveIntoNewFile(copyId, incoming))
+    // The mark's time is only as exact as the host's uptime, which has steps of 10 ms.
+    if (this.newest(copyId)?.id === incoming.snapshot.id) this.#newest.set(copyId, incoming.snapshot)
     if (incoming.record.members) await this.modules.copies.setStandbyMembers(copyId, incoming.record.members)
   }
 
-  async #receiveChanges(copyId: string, incoming: IncomingSnapshot): Promise<void> {
-    const { snapshot, sizeBytes } = incoming
+  async confirm(copyId: string, id: string, confirmation: Confirmation): Promise<void> {
+    const { requestedMs, requestedWallMs, record } = confirmation
+    const newest = this.newest(copyId)
+    if (newest?.id !== id) throw conflict('noSnapshot', 'the standby no longer has the snapshot that it has named')
+    const snapshot = { ...newest, requestedMs, requestedWallMs }
+    if (confirmation.isDurable)
+      await this.#update(copyId, confirmation.sizeBytes, async (snapshots) => {
+        await snapshots.retainPoints(confirmation.pointIds)
+        await snapshots.mark(this.#markOf(snapshot))
+      })
+    if (this.newest(copyId)?.id === id) this.#newest.set(copyId, snapshot)
+    if (record.members) await this.modules.copies.setStandbyMembers(copyId, record.members)
+  }
+
+  #receiveChanges(copyId: string, incoming: IncomingSnapshot): Promise<void> {
+    const mark = this.#markOf(incoming.snapshot)
+    return this.#update(copyId, incoming.sizeBytes, (snapshots) => snapshots.receive(mark, incoming))
+  }
+
+  /** Gives a standby copy the home's size, and changes it. */
+  async #update(
+    copyId: string,
+    sizeBytes: number,
+    change: (snapshots: ImageSnapshots) => Promise<void>,
+  ): Promise<void> {
     const snapshots = this.#in(this.modules.copies.standbyDirectory(copyId)!)
     try {
       await snapshots.image.mount()
       const { blocks, bsize } = await statfs(snapshots.image.top)
       if (sizeBytes > withoutWorkSpace(blocks * bsize))
         await this.modules.monitor.balancer.exclusively(snapshots.image, () => snapshots.image.grow(sizeBytes))
-      await snapshots.receive(this.#markOf(snapshot), incoming)
+      await change(snapshots)
     } catch (caught) {
       // A snapshot that is being read, or a restore point, may have taken the space. A lost connection is no reason.
       if (!isKind(caught, 'unavailable')) await this.cancelReads(copyId)
@@ -212,6 +251,7 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
 
   async demote(name: string, copyId: string): Promise<void> {
     await this.modules.copies.demote(name, copyId)
+    this.#newest.delete(copyId)
     await this.load(copyId)
   }
 

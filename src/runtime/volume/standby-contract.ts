@@ -5,8 +5,8 @@ import type { PointRecord } from './points-contract.js'
 export interface StandbySnapshot {
   readonly id: string
   /**
-   * When this host requested it, as `clock.monotonic()`: it has all writes that were acknowledged by then. Negative if
-   * that was before the daemon started; null if it was before the host booted.
+   * When this host requested it, or last asked the home and learnt that nothing has changed since, as `clock.monotonic()`: it has
+   * all writes that were acknowledged by then. Negative if that was before the daemon started; null if it was before the host booted.
    */
   readonly requestedMs: number | null
   /** The same in ms since 1970. */
@@ -27,6 +27,24 @@ export interface IncomingSnapshot {
   readonly stream: AsyncIterable<Uint8Array>
 }
 
+/** The home's answer that the copy's newest snapshot has its present data. */
+export interface Confirmation
+  extends Pick<IncomingSnapshot, 'sizeBytes' | 'pointIds'>,
+    Pick<StandbySnapshot, 'requestedMs' | 'requestedWallMs'> {
+  readonly record: Pick<VolumeRecord, 'members'>
+  /** Whether the copy is updated on disk too: its time, its size and its restore points. */
+  readonly isDurable: boolean
+}
+
+/** Which snapshot a home sends, and how. */
+export interface SendOptions {
+  readonly id: string
+  /** Only the changes since this one are sent, unless it is "". */
+  readonly parentId: string
+  /** Whether holes stay holes. Otherwise those that have changed arrive as zeros. */
+  readonly keepsHoles?: boolean | undefined
+}
+
 /** A snapshot of one of the home's restore points, as its differences from the copy's newest snapshot. */
 export interface IncomingPoint extends Pick<IncomingSnapshot, 'pointIds' | 'stream'> {
   readonly snapshotId: string
@@ -41,8 +59,9 @@ export interface VolumeSnapshots {
    * @throws conflict `nestedSubvolume`, `volumeFull`
    */
   take(name: string, id: string, pointId?: string): Promise<string>
-  /** Everything in the snapshot, or its changes since `parentId` unless that is "". */
-  send(name: string, ids: { id: string; parentId: string }, signal: AbortSignal): AsyncIterable<Uint8Array>
+  /** Whether the snapshot has every write that was completed before this call. False in any doubt. Never rejects. */
+  isUnchanged(name: string, id: string): Promise<boolean>
+  send(name: string, options: SendOptions, signal: AbortSignal): AsyncIterable<Uint8Array>
   /** Deletes all others. None may be being sent. */
   prune(name: string, keptId?: string): Promise<void>
 
@@ -51,6 +70,8 @@ export interface VolumeSnapshots {
   reserveError(copyId: string): string
   /** Resolves when the snapshot is on disk, and the newest. The first one creates the copy. @throws conflict `receiveFailed` */
   receive(copyId: string, incoming: IncomingSnapshot): Promise<void>
+  /** Gives the newest snapshot the time of a later request. @throws conflict `noSnapshot` */
+  confirm(copyId: string, id: string, confirmation: Confirmation): Promise<void>
   /** Returns the restore points of a standby copy. It has them as a home once it is activated. */
   pointIds(copyId: string): Promise<string[]>
   /** Adds a restore point to a standby copy. @throws conflict `receiveFailed`, `volumeFull` */

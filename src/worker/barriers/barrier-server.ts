@@ -7,7 +7,7 @@ import { nameOf, type VolumeState } from '../volumes/volume-state.js'
 import type { BarrierCall, BarrierReply, BarrierTransport, Renewal } from './contract.js'
 import { BarrierLedger } from './ledger.js'
 import { LEASE_STATUS_AGE_MAX_MS, TICK_MS, WAIT_MAX_MS, WAIVE_AFTER_MS } from './options.js'
-import { type Barrier, isStored, mayWaive, SnapshotSpacing } from './rules.js'
+import { type Barrier, isStored, mayWaive } from './rules.js'
 
 export interface BarrierServerModules {
   readonly clock: Clock
@@ -24,7 +24,6 @@ export interface BarrierServerModules {
 interface Entry {
   readonly key: string
   readonly ledger: BarrierLedger
-  readonly spacing: SnapshotSpacing
   readonly waiting: Set<Barrier & { readonly reply: (reply: BarrierReply) => void }>
 }
 
@@ -96,7 +95,7 @@ export class BarrierServer {
     const { clock, logger, state, renewalOf, refreshLeases } = this.modules
     const entry = this.#entryOf(volumeId)
     if (!entry) return
-    const { ledger, spacing, waiting } = entry
+    const { ledger, waiting } = entry
     const volume = state.volumes.get(volumeId)!
     const [snapshotMs, nowMs] = [this.#snapshotMs(volume), clock.monotonic()]
     const renewedMs = renewalOf(volume.lease!.id, volume.failoverEpoch)?.renewedMs ?? Number.NEGATIVE_INFINITY
@@ -112,8 +111,7 @@ export class BarrierServer {
       else continue
       waiting.delete(barrier)
     }
-    if (waiting.size > 0 || ledger.needsSnapshot(snapshotMs, nowMs))
-      this.#snapshots?.request(volume, () => spacing.take(nowMs))
+    if (waiting.size > 0 || ledger.needsSnapshot(snapshotMs, nowMs)) this.#snapshots?.request(volume)
     if (waiting.size === 0) return
     this.#timer ??= clock.after(TICK_MS, () => {
       this.#timer = null
@@ -140,7 +138,7 @@ export class BarrierServer {
     this.#entries.delete(volumeId)
     if (key === null) return null
     const ledger = new BarrierLedger(newObjectId(), gatewayIds!, clock.monotonic())
-    const entry: Entry = { key, ledger, spacing: new SnapshotSpacing(), waiting: new Set() }
+    const entry: Entry = { key, ledger, waiting: new Set() }
     this.#entries.set(volumeId, entry)
     return entry
   }

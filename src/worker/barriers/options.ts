@@ -31,7 +31,3 @@ export const WAIVER_RESET_MS = 10 * 60_000
 export const LASTING_MS = 60_000
 /** A standby reports a gateway that it has not heard for this long. */
 export const SILENT_GATEWAY_MS = 5_000
-/** The least mean interval between the snapshots for barriers, which limits the writes to both disks. */
-export const SNAPSHOT_SPACING_MS = 333
-/** How many snapshots may follow each other without that interval, after a pause. */
-export const SNAPSHOT_BURST = 8

@@ -1,15 +1,7 @@
 // What gateways and standbys decide. The numbers are those of docs/internals/barriers.md, "Rules". Pure.
 import type { BarrierTarget } from '#proto'
 import type { BarrierResult, BarrierTicket } from './contract.js'
-import {
-  GIVE_UP_MS,
-  SILENCE_MS,
-  SNAPSHOT_BURST,
-  SNAPSHOT_SPACING_MS,
-  WAIT_MAX_MS,
-  WAIT_MIN_MS,
-  WAIVE_AFTER_MS,
-} from './options.js'
+import { GIVE_UP_MS, SILENCE_MS, WAIT_MAX_MS, WAIT_MIN_MS, WAIVE_AFTER_MS } from './options.js'
 
 /** What a gateway knows of a volume. The times are of its monotonic clock. */
 export interface TargetState {
@@ -57,15 +49,3 @@ export const isStored = ({ receivedMs }: Barrier, snapshotMs: number): boolean =
 /** Rule 3. A home that has failed renews nothing, so its last responses are never released. */
 export const mayWaive = ({ beganMs }: Barrier, renewedMs: number, nowMs: number): boolean =>
   renewedMs >= beganMs + WAIVE_AFTER_MS && nowMs >= beganMs + WAIT_MIN_MS
-
-/** Limits the rate of snapshots, as a token bucket. */
-export class SnapshotSpacing {
-  /** When the bucket is full again. */
-  #fullMs = Number.NEGATIVE_INFINITY
-
-  /** Takes a token, and returns how long the snapshot has to wait for it, in ms. */
-  take(nowMs: number): number {
-    this.#fullMs = Math.max(this.#fullMs, nowMs) + SNAPSHOT_SPACING_MS
-    return Math.max(0, this.#fullMs - nowMs - SNAPSHOT_BURST * SNAPSHOT_SPACING_MS)
-  }
-}

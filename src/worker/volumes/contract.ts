@@ -40,9 +40,9 @@ export interface NodeVolumes {
 
 /** The snapshots of the standbys on this node, for write barriers. */
 export interface SnapshotRequests {
-  /** Requests a snapshot after `delayMs()`. It does nothing while one is under way, or after one has failed. */
-  request(volume: Volume, delayMs: () => number): void
-  /** Calls the listener whenever a request has succeeded. */
+  /** Requests a snapshot, as soon as their rate allows. It does nothing while one is under way, or after one has failed. */
+  request(volume: Volume): void
+  /** Calls the listener whenever a snapshot was stored, or the home has found the newest one unchanged. */
   onStored(listener: (volumeId: string) => void): void
 }
 

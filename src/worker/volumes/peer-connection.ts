@@ -20,6 +20,7 @@ export interface PeerRequest extends FrameStreamOptions {
   readonly address: string
   readonly path: string
   readonly protocol: string
+  readonly headers?: Readonly<Record<string, string>>
 }
 
 /** "" if the node can be reached only through the managers. */
@@ -51,7 +52,13 @@ export async function connectToPeer(
 }
 
 function upgrade(connection: Duplex, remote: PeerRequest): Promise<FrameStream> {
-  const headers = { host: 'node', connection: 'Upgrade', upgrade: remote.protocol, [FRAMES_HEADER]: '1' }
+  const headers = {
+    ...remote.headers,
+    host: 'node',
+    connection: 'Upgrade',
+    upgrade: remote.protocol,
+    [FRAMES_HEADER]: '1',
+  }
   connection.on('error', () => connection.destroy())
   return new Promise((resolve, reject) => {
     request({ createConnection: () => connection, path: remote.path, headers })

@@ -35,7 +35,7 @@ async function transfer(between: (home: Side, standby: Side) => unknown, afterSt
     await between(home, standby)
     yield Buffer.from('two')
   }
-  const sending = sendSnapshot(home.frames, async (send) => {
+  const sending = sendSnapshot(home.frames, async ({ send }) => {
     await send(HEADER, stream())
     result.isAcknowledged = true
   })

@@ -1,9 +1,11 @@
 import { Readable } from 'node:stream'
 import test from 'ava'
 import { Volume } from '#proto'
-import { nullLogger, unavailable } from '../../../src/common/index.js'
+import { conflict, nullLogger, unavailable } from '../../../src/common/index.js'
+import type { Confirmation } from '../../../src/runtime/volume/standby-contract.js'
 import { type ReceiverModules, SnapshotReceiver } from '../../../src/worker/volumes/standby/receiver.js'
-import type { SnapshotTransport } from '../../../src/worker/volumes/standby/transport.js'
+import { SNAPSHOT_BURST, SNAPSHOT_SPACING_MS } from '../../../src/worker/volumes/standby/spacing.js'
+import type { SnapshotRequest, SnapshotTransport } from '../../../src/worker/volumes/standby/transport.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 
 test('a refusal by the home ends when the first copy begins, but a failure of that copy stays', async (t) => {
@@ -12,6 +14,7 @@ test('a refusal by the home ends when the first copy begins, but a failure of th
   const request: SnapshotTransport['request'] = async (_volume, _request, store) => {
     if (requests++ === 0) throw unavailable('unknownStandby', 'the home does not know this node as its standby')
     await store({ id: 'first' } as never, Readable.from([]))
+    return null
   }
   const receive = async (): Promise<void> => {
     await clock.sleep(60_000)
@@ -31,4 +34,65 @@ test('a refusal by the home ends when the first copy begins, but a failure of th
     codes.push(receiver.error?.code)
   }
   t.deepEqual(codes, ['unknownStandby', undefined, 'connectionLost'])
+})
+
+/** A receiver with a snapshot, whose home answers within 10 ms. A barrier always waits. */
+async function withHome(home: { hasChanges: boolean; isOld?: boolean; error?: string }) {
+  const clock = new FakeClock()
+  const seen = { snapshots: 0, requests: [] as SnapshotRequest[], confirmations: [] as Confirmation[] }
+  const request: SnapshotTransport['request'] = async (_volume, sent, store) => {
+    seen.requests.push(sent)
+    await clock.sleep(10)
+    if (!home.isOld && !home.hasChanges) return { isUnchanged: true, sizeBytes: 1 }
+    if (!home.isOld && sent.mode === 'check') return { isUnchanged: false }
+    if (home.error && sent.keepsHoles) throw conflict('receiveFailed', home.error)
+    await store({ id: 'next', isIncremental: true } as never, Readable.from([]))
+    return null
+  }
+  const snapshots = {
+    newest: () => ({ id: 'last', sealedBy: '', requestedMs: 0 }),
+    pointIds: async () => [],
+    receive: async () => void seen.snapshots++,
+    confirm: async (_copyId: string, _id: string, given: Confirmation) => void seen.confirmations.push(given),
+  }
+  const labels = { 'shoal.standby': '10s' }
+  const volume = { ...Volume.create(), spec: { annotations: { name: 'data', labels } }, standby: { copyId: 'c' } }
+  const receiver: SnapshotReceiver = new SnapshotReceiver(
+    volume as unknown as Volume,
+    {
+      ...{ clock, logger: nullLogger, snapshotTransport: { request }, copies: { snapshots } },
+      ...{ onStatus() {}, onStored: () => receiver.requestSoon() },
+    } as unknown as ReceiverModules,
+  )
+  await clock.advance(6000)
+  return { clock, seen }
+}
+
+for (const isOld of [false, true])
+  test(`after a burst, ${isOld ? 'a home of 0.8.0' : 'a home'} takes snapshots at the limited rate`, async (t) => {
+    const { seen } = await withHome({ hasChanges: true, isOld })
+    const limit = SNAPSHOT_BURST + 6000 / SNAPSHOT_SPACING_MS
+    t.true(seen.snapshots > limit - 2 && seen.snapshots <= limit, `${seen.snapshots} snapshots`)
+  })
+
+test('an unchanged volume answers barriers at once, also at the limit, and only the interval causes a write', async (t) => {
+  const home = { hasChanges: true }
+  const { clock, seen } = await withHome(home)
+  const count = seen.snapshots
+  while (seen.snapshots === count) await clock.advance(1)
+  home.hasChanges = false
+  await clock.advance(15)
+  t.deepEqual([seen.requests.at(-2)!.mode, seen.confirmations.length], ['check', 1])
+  await clock.advance(10_500)
+  t.true(seen.confirmations.length > 1000)
+  t.deepEqual([seen.snapshots, seen.confirmations.filter(({ isDurable }) => isDurable).length], [count + 1, 1])
+})
+
+test('a standby that cannot clone a hole asks for zeros', async (t) => {
+  const error = 'btrfs failed: ERROR: failed to clone extents to _data/file: Invalid argument'
+  const { seen } = await withHome({ hasChanges: true, error })
+  t.deepEqual(
+    seen.requests.slice(0, 3).map(({ keepsHoles, parentId }) => [keepsHoles, parentId]),
+    [true, false, false].map((keepsHoles) => [keepsHoles, 'last']),
+  )
 })

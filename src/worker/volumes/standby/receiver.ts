@@ -2,15 +2,18 @@ import type { Volume } from '#proto'
 import { type Clock, conflict, isKind, Mutex, ShoalError, type Timer } from '../../../common/index.js'
 import type { Logger } from '../../../common/log.js'
 import { isGroup } from '../../../common/rules/volume-kind.js'
-import type { VolumeCopies } from '../../../runtime/index.js'
+import type { IncomingSnapshot, VolumeCopies } from '../../../runtime/index.js'
 import { RECEIVE_FAILURES_MAX, RETRY_MS, SNAPSHOT_RETRY_MS } from '../options.js'
 import { identityOf, nameOf, type VolumeState } from '../volume-state.js'
 import { nextIntervalMs, type SnapshotTransfer } from './interval.js'
 import { PointReceiver } from './point-receiver.js'
-import type { SnapshotSink, SnapshotTransport } from './transport.js'
+import { SnapshotSpacing } from './spacing.js'
+import type { CheckResult, SnapshotSink, SnapshotTransport } from './transport.js'
 
 /** A home has no more points from before releases. */
 const POINTS_PER_SNAPSHOT_MAX = 4
+/** From `btrfs receive`. The kernel clones nothing between files with and without checksums. */
+export const CLONE_FAILURE = /failed to clone extents .*Invalid argument/
 
 export interface ReceiverModules {
   readonly clock: Clock
@@ -20,9 +23,20 @@ export interface ReceiverModules {
   readonly snapshotTransport: SnapshotTransport
   /** Called when what the node reports may have changed. */
   readonly onStatus: () => void
-  /** Called after each request that has succeeded. */
+  /** Called after each request that has succeeded, unless that has only found changes. */
   readonly onStored: (volumeId: string) => void
 }
+
+/** Why a snapshot is requested. */
+interface Purpose {
+  /** As in the request. */
+  readonly sealedBy: string
+  /** `barrier`: only write barriers need it. `check`: the same, but no snapshot may be taken yet. */
+  readonly kind: 'regular' | 'barrier' | 'check'
+}
+
+/** `unchanged`: nothing was written to disk. `marked`: only the later time was. `changed`: a check has found that a snapshot is needed. */
+type Outcome = 'stored' | 'unchanged' | 'marked' | 'changed'
 
 /** The standby's part for one volume: it requests one snapshot after the other. */
 export class SnapshotReceiver {
@@ -33,7 +47,14 @@ export class SnapshotReceiver {
   readonly #abort = new AbortController()
   readonly #mutex = new Mutex()
   readonly #points: PointReceiver
+  readonly #spacing = new SnapshotSpacing()
   #timer: Timer | null = null
+  /** The time of the last request that is recorded on disk. */
+  #markedMs = Number.NEGATIVE_INFINITY
+  /** A home before 0.9.0 answers a check with a snapshot. */
+  #homeChecks = true
+  /** Cleared if the copy has a file that cannot get holes, until a full copy has replaced it. */
+  #keepsHoles = true
   /** The last transfer, if that was incremental and has succeeded. */
   #transfer: SnapshotTransfer | null = null
   #failures = 0
@@ -70,63 +91,73 @@ export class SnapshotReceiver {
     await this.#mutex.idle()
   }
 
-  /** Brings the next request forward, unless one is under way or has failed. `delayMs` is called only then. */
-  requestSoon(delayMs: () => number): void {
+  /** Brings the next request forward, unless one is under way or has failed. */
+  requestSoon(): void {
     if (this.#isBusy || this.error) return
     this.#isBusy = true
-    this.#schedule(delayMs())
+    const delayMs = this.#spacing.delayMs(this.modules.clock.monotonic())
+    if (delayMs > 0 && !this.#homeChecks) this.#schedule(delayMs, 'barrier')
+    else this.#start(delayMs > 0 ? 'check' : 'barrier')
   }
 
-  /** Gets a snapshot that is taken after this call. `sealedBy` is as in the request. */
+  /** Gets a snapshot with all that was written before this call. `sealedBy` is as in the request. */
   sync(sealedBy = ''): Promise<void> {
+    return this.#run({ sealedBy, kind: 'regular' })
+  }
+
+  #start(kind: Purpose['kind']): void {
+    // A failure is in `error`.
+    this.#run({ sealedBy: '', kind }).catch(() => {})
+  }
+
+  #run(purpose: Purpose): Promise<void> {
     const { clock, logger, onStatus, onStored } = this.modules
     return this.#mutex.run(async () => {
       this.#abort.signal.throwIfAborted()
       this.#timer?.cancel()
       this.#isBusy = true
       const beganMs = clock.monotonic()
-      try {
+      const outcome = await this.#request(purpose).catch((caught: unknown) => {
         this.#transfer = null
-        this.#transfer = await this.#request(sealedBy)
-        if (this.error) logger.info('standby receives snapshots again', { volume: nameOf(this.volume) })
-        this.error = null
-        this.#failures = this.#storeFailures = 0
-        const { cutover, standby } = this.volume
-        const awaitedId = cutover?.isCommitted ? cutover.id : standby?.pendingCutoverId
-        const isAwaited = awaitedId && awaitedId !== this.cutoverId
-        this.#schedule(
-          beganMs + (isAwaited ? SNAPSHOT_RETRY_MS.min : this.#intervalMs(this.volume)) - clock.monotonic(),
-        )
-      } catch (caught) {
         if (!this.#abort.signal.aborted) this.#retryAfter(ShoalError.from(caught))
-        throw caught
-      } finally {
         this.#isBusy = false
         onStatus()
-      }
+        throw caught
+      })
+      if (outcome === 'changed') return this.#schedule(this.#spacing.delayMs(clock.monotonic()), 'barrier')
+      if (outcome === 'stored') this.#spacing.take(beganMs)
+      if (outcome !== 'unchanged') this.#markedMs = beganMs
+      if (this.error) logger.info('standby receives snapshots again', { volume: nameOf(this.volume) })
+      this.error = null
+      this.#failures = this.#storeFailures = 0
+      this.#scheduleRegular()
+      this.#isBusy = false
+      if (outcome !== 'unchanged') onStatus()
       onStored(this.volume.id)
     })
   }
 
+  #scheduleRegular(): void {
+    const { cutover, standby } = this.volume
+    const awaitedId = cutover?.isCommitted ? cutover.id : standby?.pendingCutoverId
+    const isAwaited = awaitedId && awaitedId !== this.cutoverId
+    const intervalMs = isAwaited ? SNAPSHOT_RETRY_MS.min : this.#intervalMs(this.volume)
+    this.#schedule(this.#markedMs + intervalMs - this.modules.clock.monotonic())
+  }
+
   /** Requests a snapshot. The home may first send up to `pointsLeft` restore points, each in answer to a request of its own. */
-  async #request(sealedBy: string, pointsLeft = POINTS_PER_SNAPSHOT_MAX): Promise<SnapshotTransfer | null> {
-    const { clock, copies, snapshotTransport, state } = this.modules
-    const { volume } = this
+  async #request(purpose: Purpose, pointsLeft = POINTS_PER_SNAPSHOT_MAX): Promise<Outcome> {
+    const { clock, copies, snapshotTransport } = this.modules
+    const [{ volume }, { sealedBy, kind }] = [this, purpose]
     const { copyId } = volume.standby!
     const newest = copies.snapshots.newest(copyId)
     // A sealed volume does not change, and both copies go on from this snapshot after the move.
-    if (newest && newest.sealedBy === volume.move?.copyId) return null
+    if (newest && newest.sealedBy === volume.move?.copyId) return kind === 'check' ? 'changed' : 'stored'
     const parentId = this.#storeFailures < RECEIVE_FAILURES_MAX ? (newest?.id ?? '') : ''
     const acceptsPoint = parentId !== '' && sealedBy === '' && pointsLeft > 0 && !this.error
     const pointIds = acceptsPoint ? await this.#points.unwantedIds(copyId) : undefined
     const times = { requestedMs: clock.monotonic(), requestedWallMs: clock.now() }
-    const member = ([name, labels]: [string, Readonly<Record<string, string>>]) => [
-      name,
-      { labels, createdMs: clock.now() },
-    ]
-    const members = isGroup(volume) && {
-      members: Object.fromEntries(Object.entries(state.membersOf(volume)).map(member)),
-    }
+    const members = this.#members()
     const received = { isIncremental: false, bytes: 0, spareBytes: 0 }
     let cutoverId = ''
     let isPoint = false
@@ -153,20 +184,61 @@ export class SnapshotReceiver {
         stream: countBytes(stream, received),
       })
     }
-    await snapshotTransport
-      .request(volume, { copyId, parentId, sealedBy, pointIds }, store, this.#abort.signal)
+    // Only a new snapshot clears the seal of a move that has ended.
+    const mode = kind === 'check' ? 'check' : newest?.sealedBy ? undefined : 'ifChanged'
+    const request = { copyId, parentId, sealedBy, pointIds, mode, keepsHoles: this.#keepsHoles } as const
+    const result = await snapshotTransport
+      .request(volume, request, store, this.#abort.signal)
       .catch((caught: unknown) => {
+        if (CLONE_FAILURE.test(ShoalError.from(caught).message)) this.#keepsHoles = false
         // A point that fails must not keep the present data from the standby.
         if (!isPoint || this.#abort.signal.aborted) throw caught
       })
+    if (result || kind === 'check') this.#homeChecks = Boolean(result)
+    if (result) return this.#confirm(result, { kind, parentId, ...times })
     if (isPoint && !acceptsPoint)
       throw conflict('homeFailed', 'the home has sent a restore point in place of a snapshot')
-    if (isPoint) return this.#request(sealedBy, pointsLeft - 1)
+    if (isPoint) return this.#request(purpose, pointsLeft - 1)
     this.cutoverId = cutoverId
-    const parentMs = newest?.requestedMs ?? null
-    if (!received.isIncremental || parentMs === null) return null
-    const { requestedMs } = times
-    return { ...received, sinceParentMs: requestedMs - parentMs, durationMs: clock.monotonic() - requestedMs }
+    this.#keepsHoles ||= !received.isIncremental
+    const [parentMs, { requestedMs }] = [received.isIncremental ? (newest?.requestedMs ?? null) : null, times]
+    const durationMs = clock.monotonic() - requestedMs
+    this.#transfer = parentMs === null ? null : { ...received, sinceParentMs: requestedMs - parentMs, durationMs }
+    return 'stored'
+  }
+
+  /** Handles an answer without a snapshot. Write barriers cause no write to disk, except in place of a regular request. */
+  async #confirm(
+    result: CheckResult,
+    {
+      kind,
+      parentId,
+      ...times
+    }: Pick<Purpose, 'kind'> & { parentId: string; requestedMs: number; requestedWallMs: number },
+  ): Promise<Outcome> {
+    if (result.isUnchanged !== true) {
+      if (kind === 'check') return 'changed'
+      throw conflict('homeFailed', 'the home has sent no snapshot')
+    }
+    this.#transfer = null
+    const isDue = times.requestedMs >= this.#markedMs + this.#intervalMs(this.volume)
+    const isDurable = kind === 'regular' || isDue || this.error !== null
+    await this.modules.copies.snapshots.confirm(this.volume.standby!.copyId, parentId, {
+      ...times,
+      isDurable,
+      sizeBytes: Number(result.sizeBytes),
+      pointIds: Array.isArray(result.pointIds) ? result.pointIds : [],
+      record: this.#members(),
+    })
+    return isDurable ? 'marked' : 'unchanged'
+  }
+
+  /** Returns that part of the copy's record. */
+  #members(): Pick<IncomingSnapshot['record'], 'members'> {
+    const { clock, state } = this.modules
+    if (!isGroup(this.volume)) return {}
+    const members = Object.entries(state.membersOf(this.volume))
+    return { members: Object.fromEntries(members.map(([name, labels]) => [name, { labels, createdMs: clock.now() }])) }
   }
 
   #intervalMs({ spec, move }: Volume): number {
@@ -190,11 +262,10 @@ export class SnapshotReceiver {
     this.#schedule(Math.min(maxMs, SNAPSHOT_RETRY_MS.min * 2 ** this.#failures++))
   }
 
-  #schedule(delayMs: number): void {
+  #schedule(delayMs: number, kind: Purpose['kind'] = 'regular'): void {
     this.#timer?.cancel()
     if (this.#abort.signal.aborted) return
-    // A failure is in `error`.
-    this.#timer = this.modules.clock.after(Math.max(0, delayMs), () => void this.sync().catch(() => {}))
+    this.#timer = this.modules.clock.after(Math.max(0, delayMs), () => this.#start(kind))
   }
 }
 

@@ -14,13 +14,15 @@ import type { PointRecord, VolumeCopies } from '../../../runtime/index.js'
 import { FULL_COPY_PERCENT_MAX, SNAPSHOT_DROP_PERCENT } from '../options.js'
 import { latestReleasePoints } from '../point-retention.js'
 import { nameOf, type VolumeState } from '../volume-state.js'
-import type { SnapshotCall } from './transport.js'
+import type { CheckResult, SnapshotCall } from './transport.js'
 
 export interface SenderModules {
   readonly logger: Logger
   readonly copies: VolumeCopies
   readonly state: VolumeState
 }
+
+const CHANGED: CheckResult = { isUnchanged: false }
 
 /** The home's part. It keeps the snapshot that the standby has acknowledged, as the parent of the next. */
 export class SnapshotSender {
@@ -40,12 +42,35 @@ export class SnapshotSender {
     this.#calls.get(name)?.abort.abort(unavailable('superseded', 'the standby has sent another request'))
     this.#calls.set(name, own)
     try {
-      await this.#locks.run(name, () => this.#send(volume, call, AbortSignal.any([signal, own.abort.signal])))
+      await this.#locks.run(name, async () => {
+        const result = call.mode && (await this.#check(volume, call))
+        if (!result || (!result.isUnchanged && call.mode !== 'check'))
+          return this.#send(volume, call, AbortSignal.any([signal, own.abort.signal]))
+        call.reply(result)
+        // The last acknowledgement may have been lost.
+        if (result.isUnchanged) await this.modules.copies.snapshots.prune(name, call.parentId)
+      })
     } catch (caught) {
       throw own.abort.signal.reason ?? caught
     } finally {
       if (this.#calls.get(name) === own) this.#calls.delete(name)
     }
+  }
+
+  /** Finds whether a new snapshot would give the standby nothing that it lacks. */
+  async #check({ id }: Volume, call: SnapshotCall): Promise<CheckResult> {
+    const { copies, state } = this.modules
+    const volume = state.volumes.get(id)
+    if (!volume) return CHANGED
+    const name = nameOf(volume)
+    const [size, record] = [copies.sizes.statuses().get(name), copies.get(name)]
+    if (record?.cluster?.copyId !== volume.copyId || size?.mountError !== '' || call.parentId === '') return CHANGED
+    // A move and a cutover wait for a snapshot that names them.
+    if (call.sealedBy || record.sealedBy || volume.cutover || volume.standby?.pendingCutoverId) return CHANGED
+    const pointIds = (await this.#releasePoints(name))?.map((point) => point.id) ?? call.pointIds ?? []
+    if (call.pointIds && pointIds.some((pointId) => !call.pointIds!.includes(pointId))) return CHANGED
+    if (!(await copies.snapshots.isUnchanged(name, call.parentId))) return CHANGED
+    return { isUnchanged: true, sizeBytes: size.sizeBytes, pointIds }
   }
 
   async #send(volume: Volume, call: SnapshotCall, signal: AbortSignal): Promise<void> {
@@ -74,7 +99,8 @@ export class SnapshotSender {
     const spareBytes = ((usedBytes + availableBytes) * VOLUME_NEARLY_FULL_PERCENT) / 100 - usedBytes
     const header = { id, isIncremental: parentId !== '', sealedBy, sizeBytes, spareBytes, labels, createdMs, cutoverId }
     const pointIds = points?.map((other) => other.id) ?? call.pointIds ?? []
-    await call.send({ ...header, pointIds, ...(point && { point }) }, snapshots.send(name, { id, parentId }, signal))
+    const stream = snapshots.send(name, { id, parentId, keepsHoles: call.keepsHoles }, signal)
+    await call.send({ ...header, pointIds, ...(point && { point }) }, stream)
     await snapshots.prune(name, point ? parentId : id)
   }
 

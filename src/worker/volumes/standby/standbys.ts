@@ -106,8 +106,8 @@ export class Standbys implements SnapshotRequests {
     await snapshots.read(copyId, read)
   }
 
-  request({ standby }: Volume, delayMs: () => number): void {
-    this.#receivers.get(standby?.copyId ?? '')?.requestSoon(delayMs)
+  request({ standby }: Volume): void {
+    this.#receivers.get(standby?.copyId ?? '')?.requestSoon()
   }
 
   onStored(listener: (volumeId: string) => void): void {

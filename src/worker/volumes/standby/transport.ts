@@ -8,14 +8,27 @@ export interface SnapshotTransport {
   /** Keeps the port for other nodes open for some minutes. */
   listen(): void
   /**
-   * Asks the volume's home for a snapshot, and acknowledges it when `store` has resolved.
+   * Asks the volume's home for a snapshot, and acknowledges it when `store` has resolved. Returns null then, and
+   * otherwise the answer that the home has sent instead.
    *
    * @throws unavailable if the connection fails; conflict `homeFailed`; the error of `store`
    */
-  request(volume: Volume, request: SnapshotRequest, store: SnapshotSink, signal: AbortSignal): Promise<void>
+  request(
+    volume: Volume,
+    request: SnapshotRequest,
+    store: SnapshotSink,
+    signal: AbortSignal,
+  ): Promise<CheckResult | null>
 }
 
-export interface SnapshotRequest {
+/** Nodes before 0.9.0 neither send nor read these. */
+export interface SnapshotOptions {
+  /** `ifChanged`: the home takes no snapshot if the parent has its present data. `check`: it only says whether that is so. */
+  readonly mode?: 'ifChanged' | 'check' | undefined
+  readonly keepsHoles?: boolean | undefined
+}
+
+export interface SnapshotRequest extends SnapshotOptions {
   /** Of the standby. */
   readonly copyId: string
   /** Its newest snapshot; "" for a full copy. */
@@ -30,7 +43,13 @@ export interface SnapshotCall extends SnapshotRequest {
   readonly callerId: string
   /** Resolves when the standby has acknowledged the snapshot. */
   readonly send: SnapshotSink
+  /** Answers without a snapshot. */
+  readonly reply: (result: CheckResult) => void
 }
+
+/** Whether the standby's newest snapshot has the home's present data. */
+export type CheckResult =
+  { readonly isUnchanged: false } | ({ readonly isUnchanged: true } & Pick<SnapshotHeader, 'sizeBytes' | 'pointIds'>)
 
 export interface SnapshotHeader extends Pick<VolumeRecord, 'labels' | 'createdMs'> {
   readonly id: string

@@ -1,5 +1,6 @@
 // The file system of a volume with a size, and the commands of btrfs-progs. It has no block groups.
 import { buffer } from 'node:stream/consumers'
+import { isDeepStrictEqual } from 'node:util'
 import type { Simulation } from '../simulation.js'
 import { BLOCK_BYTES, Device, errno, type Inode } from './file-system.js'
 import type { Invocation } from './kernel.js'
@@ -11,6 +12,8 @@ interface Subvolume {
   /** In the simulation's time. */
   readonly createdMs: number
   readonly isReadOnly: boolean
+  /** Of a snapshot. */
+  readonly sourceUuid?: number
 }
 
 type Metadata = Pick<Inode, 'type' | 'mode' | 'uid' | 'gid' | 'mtimeMs' | 'holeBytes' | 'attributes'>
@@ -28,6 +31,10 @@ const HEAVY_WRITES = Buffer.alloc(4e6)
 const IMAGES = new WeakMap<Inode, Btrfs>()
 
 const failure = (message: string): Error => Object.assign(new Error(`ERROR: ${message}`), { code: 'EINVAL' })
+
+function metadataOf({ type, mode, uid, gid, mtimeMs, holeBytes, attributes }: Inode): Metadata {
+  return { type, mode, uid, gid, mtimeMs, holeBytes, attributes }
+}
 
 export class Btrfs extends Device {
   readonly subvolumes = new WeakMap<Inode, Subvolume>()
@@ -67,9 +74,17 @@ export class Btrfs extends Device {
 
   snapshot(source: Inode, directory: Inode, name: string, isReadOnly = false): void {
     if (directory.device !== this) throw errno('EXDEV', name)
-    this.subvolume(source)
+    const sourceUuid = this.subvolume(source).uuid
     const snapshot = this.createSubvolume(directory, name, isReadOnly)
+    this.subvolumes.set(snapshot, { ...this.subvolume(snapshot), sourceUuid })
     snapshot.copyFrom(source)
+  }
+
+  /** Whether the snapshot was taken of this subvolume, and still has the same files. */
+  isUnchanged(source: Inode, snapshot: Inode): boolean {
+    const filesOf = (root: Inode) => [...root.walk()].map(([path, inode]) => [path, metadataOf(inode), inode.data])
+    const isOfSource = this.subvolume(snapshot).sourceUuid === this.subvolume(source).uuid
+    return isOfSource && isDeepStrictEqual(filesOf(source), filesOf(snapshot))
   }
 }
 
@@ -113,13 +128,10 @@ function send({ sim, files, args, stdout }: Invocation, fileSystem: Btrfs): unde
   const [root, parent] = [files.get(args.at(-1)!), args[1] === '-p' ? files.get(args[2]!) : null]
   const subvolume = fileSystem.subvolume(root)
   if (!subvolume.isReadOnly) throw failure(`subvolume ${root.name} is not read-only`)
-  const entries = [...root.walk()].map(([path, { type, mode, uid, gid, mtimeMs, holeBytes, attributes, data }]) => {
+  const entries = [...root.walk()].map(([path, inode]) => {
+    const { data } = inode
     const isShared = data.length > 0 && parent && files.find(path, false, parent)?.data === data
-    return [
-      path,
-      { type, mode, uid, gid, mtimeMs, holeBytes, attributes },
-      isShared ? null : data.toString('latin1'),
-    ] as const
+    return [path, metadataOf(inode), isShared ? null : data.toString('latin1')] as const
   })
   const parentUuid = parent && fileSystem.subvolume(parent).uuid
   stdout.write(`${JSON.stringify({ ...subvolume, name: root.name, parentUuid, entries } satisfies SendStream)}\n`)

@@ -80,6 +80,10 @@ const COMMANDS: Readonly<Record<string, (command: Command) => unknown>> = {
     Btrfs.of(source).snapshot(source, files.get(options.root), options.name, options['read-only'])
     return { pausedMs: 0 }
   },
+  unchanged({ files, options }) {
+    const source = files.get(options.source)
+    return { isUnchanged: Btrfs.of(source).isUnchanged(source, files.get(options.root)) }
+  },
   'delete-subvolume'({ files, options }) {
     const root = files.get(posix.join(options.root, options.name))
     if (Btrfs.of(root).subvolume(root)) root.remove()

@@ -3,7 +3,7 @@ import type { Volume } from '#proto'
 import { intBetween } from '../../../../src/common/index.js'
 import { losslessObstacle } from '../../../../src/manager/failover/barriers.js'
 import { equal } from '../../../../src/manager/objects/index.js'
-import { SNAPSHOT_BURST } from '../../../../src/worker/barriers/options.js'
+import { SNAPSHOT_BURST } from '../../../../src/worker/volumes/standby/spacing.js'
 import { annotations, updateService } from '../commands.js'
 import type { Check, Workload } from '../contract.js'
 import type { Host } from '../model/host.js'
@@ -19,6 +19,8 @@ const OUTAGE_MS = 80_000
 
 interface Request {
   readonly id: number
+  /** False if the application has only read, as for a query by POST. */
+  readonly isWrite: boolean
   readonly gateway: string
   /** The copy that it was written to. */
   readonly copyId: string
@@ -31,12 +33,14 @@ interface Request {
 /** The requests that a task has answered with a success. */
 export class Requests {
   readonly all: Request[] = []
+  /** Whether no request changes anything. Otherwise five of seven do. */
+  areReadOnly = false
   /** The failovers, each with the copy that it has replaced, and the requests that the new one has. */
   readonly failovers: { readonly copyId: string; readonly isLossless: boolean; readonly kept: Set<number> }[] = []
 
   /** Returns the acknowledged requests that a failover has lost. */
   lostBy({ copyId, kept }: Requests['failovers'][number]): Request[] {
-    return this.all.filter((request) => request.isAcknowledged && request.copyId === copyId && !kept.has(request.id))
+    return this.all.filter((r) => r.isWrite && r.isAcknowledged && r.copyId === copyId && !kept.has(r.id))
   }
 }
 
@@ -52,10 +56,12 @@ async function send(sim: Simulation, host: Host): Promise<void> {
     .containers(CARTS)
     .find((c) => c.isHealthy && !c.isFenced && sim.network.connects(host.name, c.host.name))
   const id = sim.next('request')
-  if (!process || !container || !appendWrite(container.mounts.get(CARTS), id, FILE)) return
+  // The gateways take turns, so each gets both kinds.
+  const isWrite = !sim.state(Requests).areReadOnly && id % 7 > 1
+  if (!process || !container || (isWrite && !appendWrite(container.mounts.get(CARTS), id, FILE))) return
   const { copyId } = container.task.volumes[0]!
   const writtenMs = sim.time.now
-  const request: Request = { id, gateway: host.name, copyId, writtenMs, waitedMs: null, isAcknowledged: null }
+  const request: Request = { id, isWrite, gateway: host.name, copyId, writtenMs, waitedMs: null, isAcknowledged: null }
   sim.state(Requests).all.push(request)
   request.isAcknowledged = noted.length === 0 || (await proxy.mayPass(noted))
   request.waitedMs = sim.time.now - writtenMs
@@ -142,7 +148,15 @@ export const barriers: Workload = {
         await setLabel(sim, LABEL, 'true')
       },
     },
-    // The action above discards the standby's evidence, so scenarios with lossless failovers need another one.
+    {
+      name: 'requests that change nothing',
+      async run({ sim, step }) {
+        sim.state(Requests).areReadOnly = true
+        await sim.clock.sleep(100 * step.durationS)
+        sim.state(Requests).areReadOnly = false
+      },
+    },
+    // Turning them off discards the standby's evidence, so scenarios with lossless failovers need another one.
     {
       name: 'burst of writes',
       async run({ sim, rng }) {
