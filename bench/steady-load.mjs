@@ -66,14 +66,6 @@ async function prepare() {
   log(`after a week: ${await describeSpace(protection)}; ${protection.deletions} deletions for space`)
 }
 
-/** Reads both copies' metadata into the page cache, where a running host has it. The tables are not read. */
-async function readMetadata() {
-  const files = 'find home/fs/live standby/fs/snapshots -path "*/base/*" -size +8M'
-  const output = await volume.sh(`${files} | timeout 40 xargs -P 24 -n 1 filefrag || true`)
-  const counts = [...output.matchAll(/^home.*: (\d+) extent/gm)].map(([, count]) => Number(count))
-  log(`${counts.reduce((a, b) => a + b, 0)} extents in ${counts.length} files of the home`)
-}
-
 /** Calls `work` every `intervalMs`, or as soon as it has ended, until the signal is aborted. */
 async function repeat(intervalMs, signal, work) {
   while (!signal.aborted) {
@@ -109,9 +101,9 @@ async function runLoad() {
   protection.traceIn(timeline)
   let parentMs = Date.now()
   let usedPercentMax = 0
-  const sendSnapshot = async () => {
+  const sendSnapshot = async (options) => {
     const requestedMs = Date.now()
-    const storedMs = await protection.sendSnapshot()
+    const storedMs = await protection.sendSnapshot(options)
     if (requestedMs + storedMs >= warmMs)
       snapshots.push({ requestedMs, storedMs, ageMs: requestedMs + storedMs - parentMs })
     parentMs = requestedMs
@@ -183,7 +175,8 @@ async function measure() {
   if (values.grow > 0)
     for (const image of [volume.home, volume.standby])
       await image.grow((await image.fileBytes()) + values.grow * 2 ** 30)
-  await readMetadata()
+  const counts = await protection.readMetadata()
+  log(`${counts.reduce((a, b) => a + b, 0)} extents in ${counts.length} files of the home`)
   await protection.balance()
   log(`the home's metadata: ${await describeMetadata(volume.home)}`)
   await volume.server.start()

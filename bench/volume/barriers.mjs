@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { DeletionBatch } from '../../build/src/worker/volumes/standby/deletions.js'
 import { SnapshotSpacing } from '../../build/src/worker/volumes/standby/spacing.js'
 
 /** The standby's side of write barriers: each commit waits for a snapshot that is requested after it. */
@@ -7,6 +8,7 @@ export class Barriers {
   waits = []
   #committedMs = []
   #spacing = new SnapshotSpacing()
+  #deletions = new DeletionBatch()
   #wake = () => {}
 
   onCommit = () => {
@@ -22,10 +24,11 @@ export class Barriers {
     signal.addEventListener('abort', () => this.#wake())
     while (!signal.aborted) {
       if (this.#committedMs.length === 0) await new Promise((resolve) => (this.#wake = resolve))
+      if (signal.aborted) return
       await sleep(this.#spacing.delayMs(performance.now()))
       this.#spacing.take(performance.now())
       const covered = this.#committedMs.splice(0)
-      await sendSnapshot()
+      await sendSnapshot({ deletions: this.#deletions })
       this.waits.push(...covered.map((committedMs) => ({ committedMs, waitMs: Date.now() - committedMs })))
     }
   }

@@ -53,19 +53,25 @@ export class Postgres {
     return Number(/^tps = (\d+)/m.exec(await this.pgbench(`-n -c 4 -T ${seconds} ${flags}`))[1])
   }
 
-  /** Runs four clients at a fixed rate. Returns each transaction's end, and its latency from the time when it was due. */
-  async latencies(rate, seconds, onCommit = () => {}) {
+  /** Runs four clients at a fixed rate, until the signal is aborted or the flags end the run. */
+  async atRate(rate, onCommit, signal, moreFlags = '-T 3600') {
     const script = await shell(this.root, `${PROGRAMS}/pgbench --show-script tpcb-like 2>&1`)
     writeFileSync(`${this.root}/script.sql`, `${script}DO $$BEGIN RAISE NOTICE 'committed'; END$$;\n`)
     const scale = (await this.sql('select count(*) from pgbench_branches')).trim()
-    const flags = `-n -c 4 -f script.sql -s ${scale} -R ${rate} -T ${seconds} --log --log-prefix latencies`
+    const flags = `-n -c 4 -f script.sql -s ${scale} -R ${rate} ${moreFlags}`
     const command = `exec ${this.#client(`pgbench ${flags}`)}`
     const clients = spawn('sh', ['-c', command], { cwd: this.root, stdio: ['ignore', 'ignore', 'pipe'] })
     createInterface(clients.stderr).on('line', (line) =>
       line.endsWith(' committed') ? onCommit() : console.error(line),
     )
+    signal?.addEventListener('abort', () => clients.kill())
     const [status] = await once(clients, 'close')
-    if (status !== 0) throw new Error(`pgbench has exited with status ${status}`)
+    if (status !== 0 && !signal?.aborted) throw new Error(`pgbench has exited with status ${status}`)
+  }
+
+  /** The same for some time. Returns each transaction's end, and its latency from the time when it was due. */
+  async latencies(rate, seconds, onCommit = () => {}) {
+    await this.atRate(rate, onCommit, null, `-T ${seconds} --log --log-prefix latencies`)
     const log = `${this.root}/${readdirSync(this.root).find((name) => name.startsWith('latencies'))}`
     const lines = readFileSync(log, 'utf8').trim().split('\n')
     rmSync(log)

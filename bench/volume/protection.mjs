@@ -1,7 +1,8 @@
 import { existsSync, mkdirSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import { Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { KeyedMutex, newObjectId, nullLogger, systemClock, volumeUsedPercent } from '../../build/src/common/index.js'
+import { KeyedMutex, newObjectId, nullLogger, systemClock, VOLUME_NEARLY_FULL_PERCENT, volumeUsedPercent } from '../../build/src/common/index.js'
 import { POINT_USAGE_PERCENT_MAX } from '../../build/src/common/rules/restore-points.js'
 import { isMetadataFull } from '../../build/src/runtime/volume/allocation.js'
 import { Balancer } from '../../build/src/runtime/volume/balancer.js'
@@ -94,6 +95,13 @@ export class Protection {
     return this.#points.space(this.#name)
   }
 
+  /** Reads both copies' metadata into the page cache, where a running host has it. Returns the extents of each file of the home. */
+  async readMetadata() {
+    const files = 'find home/fs/live standby/fs/snapshots -path "*/base/*" -size +8M'
+    const output = await this.volume.sh(`${files} | timeout 40 xargs -P 24 -n 1 filefrag || true`)
+    return [...output.matchAll(/^home.*: (\d+) extent/gm)].map(([, count]) => Number(count))
+  }
+
   /** Takes a periodic point and deletes the expired ones, as `RestorePoints` does. */
   async takePoint() {
     if (this.points().length === 0 && (await this.#isLow())) return
@@ -151,9 +159,11 @@ export class Protection {
    * Sends the standby a new snapshot. Returns the ms until it is stored.
    *
    * @param isUnchanged all rewritten pages have their old content, so they need not be sent
+   * @param deletions for write barriers: the batch that says when the older snapshots are deleted
    */
-  async sendSnapshot({ isUnchanged = false } = {}) {
+  async sendSnapshot({ isUnchanged = false, deletions = null } = {}) {
     const requestedMs = performance.now()
+    const keepsOlder = deletions?.accepts(requestedMs)
     const id = newObjectId()
     const { id: parentId } = await this.standby.readMark()
     await this.#pruned
@@ -163,10 +173,22 @@ export class Protection {
     this.#takenMs = performance.now()
     // The daemon begins a send between two relocations.
     await this.#balancer.exclusively(this.volume.home, async () => {})
-    const stream = isUnchanged ? this.#sendWithoutData(id, parentId) : this.home.send({ id, parentId })
+    const chunks = isUnchanged ? this.#sendWithoutData(id, parentId) : this.home.send({ id, parentId, keepsHoles: true })
+    let bytes = 0
+    const stream = Readable.from(chunks).map((chunk) => {
+      bytes += chunk.length
+      return chunk
+    })
     await this.standby.receive({ id, sealedBy: '' }, { stream })
     const storedMs = performance.now() - requestedMs
+    if (keepsOlder) {
+      const space = await this.space()
+      const spareBytes = ((space.usedBytes + space.availableBytes) * VOLUME_NEARLY_FULL_PERCENT) / 100 - space.usedBytes
+      deletions.add({ bytes, spareBytes })
+      return storedMs
+    }
     await this.standby.prune(id)
+    deletions?.clear(performance.now())
     // The home does this after the standby's acknowledgement.
     this.#pruned = this.home.prune(id).then(() => this.volume.home.beginDeletions())
     return storedMs

@@ -36,7 +36,7 @@ holes)
   btrfs subvolume delete live/_data/nested >/dev/null; rm -r live/_data/*
   write sparse 0 8; write shortened 0 2; truncate -s 300M live/_data/sparse
   send first
-  write sparse 20 1; fallocate --punch-hole --offset 5000 --length 4M live/_data/sparse
+  write sparse 20 1; /run/vm/tools/fallocate --punch-hole --offset 5000 --length 4M live/_data/sparse
   truncate -s 5 live/_data/shortened; truncate -s 3000001 live/_data/shortened
   send second -p first
   for file in sparse shortened; do cmp live/_data/$file ../standby/second/_data/$file; done

@@ -56,7 +56,7 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
   /** When the last snapshot was taken, by the volume's name. */
   readonly #takenMs = new Map<string, number>()
 
-  /** A snapshot needs several commands, and write barriers request three snapshots a second. */
+  /** A snapshot needs several commands, and write barriers request several snapshots a second. */
   readonly #tool: LayerTool
   readonly #readers: SnapshotReaders
   /** By copy id. It is held while a standby's snapshots are deleted, and while a read begins. */
@@ -149,7 +149,7 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
     if (newest?.id !== id) throw conflict('noSnapshot', 'the standby no longer has the snapshot that it has named')
     const snapshot = { ...newest, requestedMs, requestedWallMs }
     if (confirmation.isDurable)
-      await this.#update(copyId, confirmation.sizeBytes, async (snapshots) => {
+      await this.#update(copyId, confirmation, async (snapshots) => {
         await snapshots.retainPoints(confirmation.pointIds)
         await snapshots.mark(this.#markOf(snapshot))
       })
@@ -159,22 +159,24 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
 
   #receiveChanges(copyId: string, incoming: IncomingSnapshot): Promise<void> {
     const mark = this.#markOf(incoming.snapshot)
-    return this.#update(copyId, incoming.sizeBytes, (snapshots) => snapshots.receive(mark, incoming))
+    return this.#update(copyId, incoming, (snapshots) => snapshots.receive(mark, incoming))
   }
 
   /** Gives a standby copy the home's size, and changes it. */
   async #update(
     copyId: string,
-    sizeBytes: number,
+    { sizeBytes, keepsOlder = false }: Pick<IncomingSnapshot, 'sizeBytes' | 'keepsOlder'>,
     change: (snapshots: ImageSnapshots) => Promise<void>,
   ): Promise<void> {
     const snapshots = this.#in(this.modules.copies.standbyDirectory(copyId)!)
+    let prunes = true
     try {
       await snapshots.image.mount()
       const { blocks, bsize } = await statfs(snapshots.image.top)
       if (sizeBytes > withoutWorkSpace(blocks * bsize))
         await this.modules.monitor.balancer.exclusively(snapshots.image, () => snapshots.image.grow(sizeBytes))
       await change(snapshots)
+      prunes = !keepsOlder
     } catch (caught) {
       // A snapshot that is being read, or a restore point, may have taken the space. A lost connection is no reason.
       if (!isKind(caught, 'unavailable')) await this.cancelReads(copyId)
@@ -183,7 +185,7 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
     } finally {
       // Also after a failure, only the disk knows which snapshot is marked.
       await this.load(copyId)
-      await this.#pruneStandby(copyId, snapshots)
+      if (prunes) await this.#pruneStandby(copyId, snapshots)
     }
   }
 

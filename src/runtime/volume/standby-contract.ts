@@ -23,6 +23,8 @@ export interface IncomingSnapshot {
   readonly record: Pick<VolumeRecord, 'name' | 'labels' | 'createdMs' | 'cluster' | 'members'>
   /** The restore points that the copy keeps, as far as it has them and has the space. Without it, none. */
   readonly pointIds?: readonly string[]
+  /** Whether the snapshots that it replaces stay until a later one arrives without this. */
+  readonly keepsOlder?: boolean | undefined
   /** It throws unless it is complete. */
   readonly stream: AsyncIterable<Uint8Array>
 }

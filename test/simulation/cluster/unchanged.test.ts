@@ -6,7 +6,7 @@ import { Snapshots } from './model/snapshots.js'
 import { simulate } from './run.js'
 import type { Simulation } from './simulation.js'
 import { barriers, Requests, untilLossless } from './workloads/barriers.js'
-import { carts, failover, pairOf, setLabel } from './workloads/failover.js'
+import { CARTS, carts, failover, pairOf, setLabel } from './workloads/failover.js'
 import { gateway } from './workloads/gateway.js'
 
 const needs = [{ ...failover, checks: failover.checks!.filter(({ name }) => name === 'fenced') }, gateway]
@@ -52,6 +52,19 @@ scenario('requests that change nothing cause no snapshot, and the standby stays 
   await pairOf(sim).home.powerOff(50_000)
   const [last] = sim.state(Requests).failovers
   t.deepEqual([last!.isLossless, sim.state(Requests).lostBy(last!)], [true, []])
+})
+
+scenario('both copies collect the snapshots that writes replace, and keep only one afterwards', async (t, sim) => {
+  const { home, standby } = pairOf(sim)
+  const copies = [home.disk.active.get(CARTS)!, standby.disk.inactive.get(carts(sim).standby!.copyId)!.record]
+  const counts = (): number[] => copies.map((c) => sim.files.get('fs/snapshots/standby', true, c.directory).entries!.size)
+  sim.state(Requests).areReadOnly = false
+  await sim.until('both have several', () => counts().every((count) => count > 2), 60_000)
+  await sim.clock.sleep(60_000)
+  t.true(counts().every((count) => count < 2 * SNAPSHOT_BURST))
+  sim.state(Requests).areReadOnly = true
+  await sim.clock.sleep(15_000)
+  t.deepEqual(counts(), [1, 1])
 })
 
 scenario('a restart of either daemon needs no snapshot to be lossless again', async (t, sim) => {

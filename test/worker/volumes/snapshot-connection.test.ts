@@ -25,7 +25,7 @@ const REQUEST = {
   sealedBy: '',
   pointIds: ['p'],
   mode: 'ifChanged',
-  keepsHoles: true,
+  keepsHoles: true, keepsOlder: true,
 } as const
 
 const unchanged = async ({ reply }: SnapshotCall): Promise<void> => reply(UNCHANGED)

@@ -2,7 +2,7 @@ import { Readable } from 'node:stream'
 import test from 'ava'
 import { Volume } from '#proto'
 import { conflict, nullLogger, unavailable } from '../../../src/common/index.js'
-import type { Confirmation } from '../../../src/runtime/volume/standby-contract.js'
+import type { Confirmation, IncomingSnapshot } from '../../../src/runtime/volume/standby-contract.js'
 import { type ReceiverModules, SnapshotReceiver } from '../../../src/worker/volumes/standby/receiver.js'
 import { SNAPSHOT_BURST, SNAPSHOT_SPACING_MS } from '../../../src/worker/volumes/standby/spacing.js'
 import type { SnapshotRequest, SnapshotTransport } from '../../../src/worker/volumes/standby/transport.js'
@@ -37,7 +37,7 @@ test('a refusal by the home ends when the first copy begins, but a failure of th
 })
 
 /** A receiver with a snapshot, whose home answers within 10 ms. A barrier always waits. */
-async function withHome(home: { hasChanges: boolean; isOld?: boolean; error?: string }) {
+async function withHome(home: { hasChanges: boolean; isOld?: boolean; error?: string; bytes?: number; spareBytes?: number }) {
   const clock = new FakeClock()
   const seen = { snapshots: 0, requests: [] as SnapshotRequest[], confirmations: [] as Confirmation[] }
   const request: SnapshotTransport['request'] = async (_volume, sent, store) => {
@@ -46,13 +46,17 @@ async function withHome(home: { hasChanges: boolean; isOld?: boolean; error?: st
     if (!home.isOld && !home.hasChanges) return { isUnchanged: true, sizeBytes: 1 }
     if (!home.isOld && sent.mode === 'check') return { isUnchanged: false }
     if (home.error && sent.keepsHoles) throw conflict('receiveFailed', home.error)
-    await store({ id: 'next', isIncremental: true } as never, Readable.from([]))
+    const header = { id: 'next', isIncremental: true, spareBytes: home.spareBytes ?? 1e9 }
+    await store(header as never, Readable.from([{ length: home.bytes ?? 1000 }]))
     return null
   }
   const snapshots = {
     newest: () => ({ id: 'last', sealedBy: '', requestedMs: 0 }),
     pointIds: async () => [],
-    receive: async () => void seen.snapshots++,
+    async receive(_copyId: string, { stream }: IncomingSnapshot) {
+      await Array.fromAsync(stream)
+      seen.snapshots++
+    },
     confirm: async (_copyId: string, _id: string, given: Confirmation) => void seen.confirmations.push(given),
   }
   const labels = { 'shoal.standby': '10s' }
@@ -86,6 +90,15 @@ test('an unchanged volume answers barriers at once, also at the limit, and only 
   await clock.advance(10_500)
   t.true(seen.confirmations.length > 1000)
   t.deepEqual([seen.snapshots, seen.confirmations.filter(({ isDurable }) => isDurable).length], [count + 1, 1])
+})
+
+test('replaced snapshots are deleted every 2.5 s, or sooner if they are large or the volume is nearly full', async (t) => {
+  const deletions = async (home: { bytes?: number; spareBytes?: number }): Promise<number> => {
+    const { seen } = await withHome({ hasChanges: true, ...home })
+    return seen.requests.filter(({ mode, keepsOlder }) => mode !== 'check' && !keepsOlder).length
+  }
+  t.is(await deletions({}), 3)
+  for (const home of [{ bytes: 20e6 }, { spareBytes: -1 }]) t.true((await deletions(home)) > 10)
 })
 
 test('a standby that cannot clone a hole asks for zeros', async (t) => {

@@ -22,8 +22,10 @@ export interface PeerSnapshotTransportModules {
 }
 
 const ERROR_CHARS_MAX = 500
-/** Has the request's `SnapshotOptions`, as a query string. */
+/** Has the request's `SnapshotOptions`, as a list of these words. Unknown ones are ignored. */
 const OPTIONS_HEADER = 'shoal-snapshot-options'
+const MODES = ['ifChanged', 'check'] as const
+const FLAGS = ['keepsHoles', 'keepsOlder'] as const
 /** An older connection is not used again, in ms. It may lead through the managers without need. */
 const CONNECTION_AGE_MAX_MS = 60_000
 
@@ -122,18 +124,19 @@ export class PeerSnapshotTransport implements SnapshotTransport {
   }
 }
 
-function encode({ copyId, parentId, sealedBy, pointIds, mode, keepsHoles }: SnapshotRequest): EncodedRequest {
+function encode({ copyId, parentId, sealedBy, pointIds, mode, ...request }: SnapshotRequest): EncodedRequest {
   return {
     path: `/snapshots/${copyId}/${parentId}/${sealedBy}${pointIds ? `/${pointIds.join(',')}` : ''}`,
-    options: String(new URLSearchParams({ ...(mode && { mode }), ...(keepsHoles && { holes: '1' }) })),
+    options: [...(mode ? [mode] : []), ...FLAGS.filter((flag) => request[flag])].join(),
   }
 }
 
 function decode({ path, options }: EncodedRequest): SnapshotRequest {
   const [, , copyId = '', parentId = '', sealedBy = '', points] = path.split('/')
-  const query = new URLSearchParams(options)
-  const mode = (['ifChanged', 'check'] as const).find((known) => known === query.get('mode'))
-  return { copyId, parentId, sealedBy, pointIds: points?.split(','), mode, keepsHoles: query.has('holes') }
+  const words = options.split(',')
+  const flags = Object.fromEntries(FLAGS.map((flag) => [flag, words.includes(flag)]))
+  const mode = MODES.find((known) => words.includes(known))
+  return { copyId, parentId, sealedBy, pointIds: points?.split(','), mode, ...flags }
 }
 
 /**

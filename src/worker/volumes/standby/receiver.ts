@@ -5,6 +5,7 @@ import { isGroup } from '../../../common/rules/volume-kind.js'
 import type { IncomingSnapshot, VolumeCopies } from '../../../runtime/index.js'
 import { RECEIVE_FAILURES_MAX, RETRY_MS, SNAPSHOT_RETRY_MS } from '../options.js'
 import { identityOf, nameOf, type VolumeState } from '../volume-state.js'
+import { DeletionBatch } from './deletions.js'
 import { nextIntervalMs, type SnapshotTransfer } from './interval.js'
 import { PointReceiver } from './point-receiver.js'
 import { SnapshotSpacing } from './spacing.js'
@@ -48,6 +49,7 @@ export class SnapshotReceiver {
   readonly #mutex = new Mutex()
   readonly #points: PointReceiver
   readonly #spacing = new SnapshotSpacing()
+  readonly #deletions = new DeletionBatch()
   #timer: Timer | null = null
   /** The time of the last request that is recorded on disk. */
   #markedMs = Number.NEGATIVE_INFINITY
@@ -141,7 +143,7 @@ export class SnapshotReceiver {
     const { cutover, standby } = this.volume
     const awaitedId = cutover?.isCommitted ? cutover.id : standby?.pendingCutoverId
     const isAwaited = awaitedId && awaitedId !== this.cutoverId
-    const intervalMs = isAwaited ? SNAPSHOT_RETRY_MS.min : this.#intervalMs(this.volume)
+    const intervalMs = isAwaited || this.#deletions.isFull ? SNAPSHOT_RETRY_MS.min : this.#intervalMs(this.volume)
     this.#schedule(this.#markedMs + intervalMs - this.modules.clock.monotonic())
   }
 
@@ -157,6 +159,7 @@ export class SnapshotReceiver {
     const acceptsPoint = parentId !== '' && sealedBy === '' && pointsLeft > 0 && !this.error
     const pointIds = acceptsPoint ? await this.#points.unwantedIds(copyId) : undefined
     const times = { requestedMs: clock.monotonic(), requestedWallMs: clock.now() }
+    const keepsOlder = kind !== 'regular' && this.#deletions.accepts(times.requestedMs)
     const members = this.#members()
     const received = { isIncremental: false, bytes: 0, spareBytes: 0 }
     let cutoverId = ''
@@ -181,12 +184,13 @@ export class SnapshotReceiver {
         sizeBytes: Number(header.sizeBytes),
         record: { name: nameOf(volume), labels, createdMs, ...members, cluster: { ...identityOf(volume), copyId } },
         pointIds: keptIds,
+        keepsOlder,
         stream: countBytes(stream, received),
       })
     }
     // Only a new snapshot clears the seal of a move that has ended.
     const mode = kind === 'check' ? 'check' : newest?.sealedBy ? undefined : 'ifChanged'
-    const request = { copyId, parentId, sealedBy, pointIds, mode, keepsHoles: this.#keepsHoles } as const
+    const request = { copyId, parentId, sealedBy, pointIds, mode, keepsOlder, keepsHoles: this.#keepsHoles } as const
     const result = await snapshotTransport
       .request(volume, request, store, this.#abort.signal)
       .catch((caught: unknown) => {
@@ -204,6 +208,8 @@ export class SnapshotReceiver {
     const [parentMs, { requestedMs }] = [received.isIncremental ? (newest?.requestedMs ?? null) : null, times]
     const durationMs = clock.monotonic() - requestedMs
     this.#transfer = parentMs === null ? null : { ...received, sinceParentMs: requestedMs - parentMs, durationMs }
+    if (keepsOlder) this.#deletions.add(this.#transfer)
+    else this.#deletions.clear(clock.monotonic())
     return 'stored'
   }
 
@@ -230,6 +236,7 @@ export class SnapshotReceiver {
       pointIds: Array.isArray(result.pointIds) ? result.pointIds : [],
       record: this.#members(),
     })
+    if (kind === 'regular') this.#deletions.clear(this.modules.clock.monotonic())
     return isDurable ? 'marked' : 'unchanged'
   }
 

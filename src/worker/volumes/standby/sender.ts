@@ -47,8 +47,8 @@ export class SnapshotSender {
         if (!result || (!result.isUnchanged && call.mode !== 'check'))
           return this.#send(volume, call, AbortSignal.any([signal, own.abort.signal]))
         call.reply(result)
-        // The last acknowledgement may have been lost.
-        if (result.isUnchanged) await this.modules.copies.snapshots.prune(name, call.parentId)
+        // Older ones may have been kept, or the last acknowledgement may have been lost.
+        if (result.isUnchanged && !call.keepsOlder) await this.modules.copies.snapshots.prune(name, call.parentId)
       })
     } catch (caught) {
       throw own.abort.signal.reason ?? caught
@@ -84,7 +84,8 @@ export class SnapshotSender {
       throw conflict('volumeMissing', 'the volume is missing on its home')
     if (size.mountError) throw conflict('mountFailed', size.mountError)
     const parentId = (await snapshots.list(name)).includes(call.parentId) ? call.parentId : ''
-    await snapshots.prune(name, parentId)
+    const keepsOlder = call.keepsOlder && parentId !== ''
+    if (!keepsOlder) await snapshots.prune(name, parentId)
     if (volumeUsedPercent(size) >= (parentId ? SNAPSHOT_DROP_PERCENT : FULL_COPY_PERCENT_MAX)) throw tooFull()
     const id = newObjectId()
     const present = state.volumes.get(volume.id) ?? volume
@@ -101,7 +102,7 @@ export class SnapshotSender {
     const pointIds = points?.map((other) => other.id) ?? call.pointIds ?? []
     const stream = snapshots.send(name, { id, parentId, keepsHoles: call.keepsHoles }, signal)
     await call.send({ ...header, pointIds, ...(point && { point }) }, stream)
-    await snapshots.prune(name, point ? parentId : id)
+    if (!keepsOlder) await snapshots.prune(name, point ? parentId : id)
   }
 
   /** Returns the points that the standby keeps; null if they cannot be read, which must not cost it its snapshots. */

@@ -26,6 +26,8 @@ export interface SnapshotOptions {
   /** `ifChanged`: the home takes no snapshot if the parent has its present data. `check`: it only says whether that is so. */
   readonly mode?: 'ifChanged' | 'check' | undefined
   readonly keepsHoles?: boolean | undefined
+  /** The home deletes no older snapshots yet. */
+  readonly keepsOlder?: boolean | undefined
 }
 
 export interface SnapshotRequest extends SnapshotOptions {

@@ -52,7 +52,7 @@ export function snapshotTransportOf(sim: Simulation, nodeId: string, process: Pr
         }
       }
       const reply = (result: CheckResult): void => void Object.assign(sent, { result })
-      const options = state.dropsOptions && { mode: undefined, keepsHoles: undefined }
+      const options = state.dropsOptions && { mode: undefined, keepsHoles: undefined, keepsOlder: undefined }
       try {
         await wait(40)
         server!
