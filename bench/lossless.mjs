@@ -14,7 +14,12 @@ import { measureWrites } from './lossless/writes.mjs'
 const option = (value) => ({ type: 'string', default: value })
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { dir: option('/var/tmp/shoal-aged'), seconds: option('60'), name: option('lossless'), subnet: option('10.89.7') },
+  options: {
+    dir: option('/var/tmp/shoal-aged'),
+    seconds: option('60'),
+    name: option('lossless'),
+    subnet: option('10.89.7'),
+  },
 })
 const parts = positionals.length > 0 ? positionals : ['reads', 'writes']
 for (const part of parts) if (!['reads', 'writes'].includes(part)) fail(`no part "${part}": reads, writes`)

@@ -37,7 +37,9 @@ function post({ address }, agent) {
 }
 
 function writtenBytes({ dataRoot }) {
-  const { target } = mountTable().find((entry) => entry.target.startsWith(`${dataRoot}/`) && entry.target.endsWith('/fs'))
+  const { target } = mountTable().find(
+    (entry) => entry.target.startsWith(`${dataRoot}/`) && entry.target.endsWith('/fs'),
+  )
   return diskWritesOf({ top: target }).bytes
 }
 
@@ -45,8 +47,9 @@ async function measure(lab, isLossless) {
   const { hosts } = lab.plan
   docker(hosts[0], 'service', 'update', '--detach', '--mount-add', mount(isLossless), 'query')
   const volume = () => call(hosts[0].socket, 'GET', '/shoal/volumes/data')
-  const isReady = ({ Protection, Standby }) => Protection?.Condition === 'protected' && Boolean(Standby.Lossless) === isLossless
-  await until('the volume is protected', WAIT_S, async () => (await sleep(500), isReady(await volume())))
+  const isReady = ({ Protection, Standby }) =>
+    Protection?.Condition === 'protected' && Boolean(Standby.Lossless) === isLossless
+  await until('the volume is protected', WAIT_S, () => sleep(500).then(volume).then(isReady))
   const agent = new Agent({ keepAlive: true })
   for (const host of hosts) await until('the gateway answers', WAIT_S, () => post(host, agent))
   for (let i = 0; i < 300; i++) await post(hosts[i % hosts.length], agent)

@@ -18,14 +18,21 @@ async function measure(protection, seconds, work) {
   const [timeline, beganMs, before] = [new Timeline(), Date.now(), [home, standby].map(diskWritesOf)]
   protection.traceIn(timeline)
   let snapshots = 0
-  const timesMs = await work(async (options) => {
-    await protection.sendSnapshot(options)
-    snapshots++
-  }, AbortSignal.timeout(1000 * seconds))
+  const timesMs = await work(
+    async (options) => {
+      await protection.sendSnapshot(options)
+      snapshots++
+    },
+    AbortSignal.timeout(1000 * seconds),
+  )
   const elapsedS = (Date.now() - beganMs) / 1000
   const bytesPerS = [home, standby].map((image, i) => (diskWritesOf(image).bytes - before[i].bytes) / elapsedS)
   const steps = timeline.totals(beganMs).map(([name, ms]) => `${name} ${(ms / snapshots).toFixed(0)}`)
-  return { timesMs, bytesPerS, notes: [`${(snapshots / elapsedS).toFixed(1)} snapshots a second; ms for each: ${steps.join(', ')}`] }
+  return {
+    timesMs,
+    bytesPerS,
+    notes: [`${(snapshots / elapsedS).toFixed(1)} snapshots a second; ms for each: ${steps.join(', ')}`],
+  }
 }
 
 async function atInterval(sendSnapshot, signal) {

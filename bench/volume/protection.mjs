@@ -2,7 +2,14 @@ import { existsSync, mkdirSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { KeyedMutex, newObjectId, nullLogger, systemClock, VOLUME_NEARLY_FULL_PERCENT, volumeUsedPercent } from '../../build/src/common/index.js'
+import {
+  KeyedMutex,
+  newObjectId,
+  nullLogger,
+  systemClock,
+  VOLUME_NEARLY_FULL_PERCENT,
+  volumeUsedPercent,
+} from '../../build/src/common/index.js'
 import { POINT_USAGE_PERCENT_MAX } from '../../build/src/common/rules/restore-points.js'
 import { isMetadataFull } from '../../build/src/runtime/volume/allocation.js'
 import { Balancer } from '../../build/src/runtime/volume/balancer.js'
@@ -173,7 +180,9 @@ export class Protection {
     this.#takenMs = performance.now()
     // The daemon begins a send between two relocations.
     await this.#balancer.exclusively(this.volume.home, async () => {})
-    const chunks = isUnchanged ? this.#sendWithoutData(id, parentId) : this.home.send({ id, parentId, keepsHoles: true })
+    const chunks = isUnchanged
+      ? this.#sendWithoutData(id, parentId)
+      : this.home.send({ id, parentId, keepsHoles: true })
     let bytes = 0
     const stream = Readable.from(chunks).map((chunk) => {
       bytes += chunk.length

@@ -25,6 +25,6 @@ test('commands in turn share a process, which ends after a failure or a pause', 
   await t.throwsAsync(tool.run('sync', ['--root', join(dir, 'missing')]), { message: /missing/ })
   await Promise.all([measure(), measure()])
   t.is(started.length, 3)
-  await clock.advance(5000)
+  await clock.advance(15_000)
   await t.notThrowsAsync(Promise.all(started.map(({ done }) => done)))
 })

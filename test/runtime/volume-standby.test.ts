@@ -23,7 +23,7 @@ import type { LabHost } from '../../src/lab/plan.js'
 import { createVolumeService, type VolumeService } from '../../src/runtime/index.js'
 import { LayerTool } from '../../src/runtime/snapshot/layer-tool.js'
 import { ImageSnapshots } from '../../src/runtime/volume/image-snapshots.js'
-import { VolumeImage } from '../../src/runtime/volume/volume-image.js'
+import { canFlushOnCommit, VolumeImage } from '../../src/runtime/volume/volume-image.js'
 import { CLONE_FAILURE } from '../../src/worker/volumes/standby/receiver.js'
 import { requireBtrfs } from '../support/btrfs.js'
 import { requireRoot } from '../support/root.js'
@@ -199,6 +199,17 @@ test.serial("a former home's nodatacow file refuses a hole with the known error,
   await sync(standby, home, { keepsHoles: false })
   await home.copies.activate(COPY, IDENTITY)
   t.true(readFileSync(fileOn(home)).equals(Buffer.alloc(MIB)))
+})
+
+test.serial('a standby is mounted with flushoncommit where that is safe, and a home is not', async (t) => {
+  const { home, standby, root } = await setUp(t)
+  const optionsOf = (directory: string): string[] =>
+    String(execFileSync('findmnt', ['-no', 'OPTIONS', join(directory, 'fs')])).match(/nodev|\w*flushoncommit|discard/g) ?? []
+  await sync(home, standby)
+  await sync(home, standby)
+  t.deepEqual(optionsOf(join(root, '.standby', COPY)), ['nodev', ...(canFlushOnCommit() ? ['flushoncommit'] : [])])
+  await standby.copies.activate(COPY, IDENTITY)
+  t.deepEqual(optionsOf(join(root, 'db')), [])
 })
 
 test.serial('a snapshot soon after another takes one commit, and has the unflushed writes', async (t) => {

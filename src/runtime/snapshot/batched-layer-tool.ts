@@ -20,8 +20,10 @@ export class BatchedLayerTool extends LayerTool {
     const idle = this.#idle.pop()
     idle?.timer.cancel()
     const batch = idle?.batch ?? new LayerBatch(this)
+    batch.keepAlive(true)
     try {
       const result = await batch.run(command, args)
+      batch.keepAlive(false)
       // The oldest is the first.
       this.#idle.push({ batch, timer: this.clock.after(IDLE_MS, () => void this.#idle.shift()?.batch.end()) })
       return result

@@ -50,8 +50,13 @@ export class LayerBatch {
     return (await this.start([command, ...args], [])).done
   }
 
+  keepAlive(isKept: boolean): void {
+    this.#process?.keepAlive(isKept)
+  }
+
   /** Resolves when no command is under way. */
   async end(): Promise<void> {
+    this.keepAlive(true)
     // Failures were already reported to each command's caller.
     await this.#process?.finish().catch(() => {})
   }

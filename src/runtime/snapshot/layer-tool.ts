@@ -155,6 +155,12 @@ export class LayerProcess {
     return this.#child.stdin
   }
 
+  /** Sets whether this process keeps the event loop alive, as it does at first. */
+  keepAlive(isKept: boolean): void {
+    const { stdin, stdout, stderr } = this.#child
+    for (const handle of [this.#child, stdin, stdout, stderr]) process[isKept ? 'ref' : 'unref'](handle)
+  }
+
   /** The process's result. Rejects with the error that it has reported. */
   get done(): Promise<Record<string, unknown>> {
     return this.#done

@@ -9,7 +9,7 @@ import { ImagePoints } from './image-points.js'
 import { run, startProgram } from './programs.js'
 import { withHoles } from './send-holes.js'
 import type { IncomingPoint, SendOptions } from './standby-contract.js'
-import type { VolumeImage, WithWriters } from './volume-image.js'
+import { canFlushOnCommit, type VolumeImage, type WithWriters } from './volume-image.js'
 
 /** Names the newest complete snapshot. A failed receive leaves a subvolume too, so nothing else counts. */
 export interface Mark {
@@ -174,6 +174,7 @@ export class ImageSnapshots {
     await run('btrfs', 'subvolume', 'snapshot', snapshot, this.#live)
   }
 
+  /** Sets the mount options of a standby (`nodev`) or of a home. */
   async #remount(option: 'dev' | 'nodev'): Promise<void> {
     const top = await realpath(this.image.top)
     if (
@@ -182,7 +183,12 @@ export class ImageSnapshots {
         ?.options.includes(option)
     )
       return
-    await run('mount', '--no-mtab', '-o', `remount,bind,noatime,${option}`, this.image.top)
+    const remount = (options: string): Promise<string> =>
+      run('mount', '--no-mtab', '-o', `remount,${options}`, this.image.top)
+    // The commits of `btrfs receive` then include the data, so the flush needs none. Without this, it is only slower.
+    if (canFlushOnCommit())
+      await remount(`noatime,nodiscard,${option === 'nodev' ? '' : 'no'}flushoncommit`).catch(() => {})
+    await remount(`bind,noatime,${option}`)
   }
 
   #path(id: string): string {

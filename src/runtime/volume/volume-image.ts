@@ -77,6 +77,12 @@ export const hostObstacle = (): string =>
     readText: readOnce,
   })
 
+/** Before Linux 5.17, the mount option `flushoncommit` causes kernel warnings. */
+export function canFlushOnCommit(): boolean {
+  const [major = 0, minor = 0] = (readOnce('/proc/sys/kernel/osrelease') ?? '').split(/\D/).map(Number)
+  return major > 5 || (major === 5 && minor >= 17)
+}
+
 const hostFiles = new Map<string, string | null>()
 /** The distribution, the kernel and its page size do not change while the daemon runs. */
 function readOnce(path: string): string | null {

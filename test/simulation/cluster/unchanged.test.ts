@@ -57,7 +57,8 @@ scenario('requests that change nothing cause no snapshot, and the standby stays 
 scenario('both copies collect the snapshots that writes replace, and keep only one afterwards', async (t, sim) => {
   const { home, standby } = pairOf(sim)
   const copies = [home.disk.active.get(CARTS)!, standby.disk.inactive.get(carts(sim).standby!.copyId)!.record]
-  const counts = (): number[] => copies.map((c) => sim.files.get('fs/snapshots/standby', true, c.directory).entries!.size)
+  const counts = (): number[] =>
+    copies.map((c) => sim.files.get('fs/snapshots/standby', true, c.directory).entries!.size)
   sim.state(Requests).areReadOnly = false
   await sim.until('both have several', () => counts().every((count) => count > 2), 60_000)
   await sim.clock.sleep(60_000)

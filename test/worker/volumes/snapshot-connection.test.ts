@@ -25,7 +25,8 @@ const REQUEST = {
   sealedBy: '',
   pointIds: ['p'],
   mode: 'ifChanged',
-  keepsHoles: true, keepsOlder: true,
+  keepsHoles: true,
+  keepsOlder: true,
 } as const
 
 const unchanged = async ({ reply }: SnapshotCall): Promise<void> => reply(UNCHANGED)

@@ -37,7 +37,13 @@ test('a refusal by the home ends when the first copy begins, but a failure of th
 })
 
 /** A receiver with a snapshot, whose home answers within 10 ms. A barrier always waits. */
-async function withHome(home: { hasChanges: boolean; isOld?: boolean; error?: string; bytes?: number; spareBytes?: number }) {
+async function withHome(home: {
+  hasChanges: boolean
+  isOld?: boolean
+  error?: string
+  bytes?: number
+  spareBytes?: number
+}) {
   const clock = new FakeClock()
   const seen = { snapshots: 0, requests: [] as SnapshotRequest[], confirmations: [] as Confirmation[] }
   const request: SnapshotTransport['request'] = async (_volume, sent, store) => {

@@ -1,7 +1,7 @@
 // How often a standby gets a snapshot for write barriers (docs/internals/barriers.md, rule 2). Pure.
 
 /** The least mean interval between the snapshots, in ms, which limits the writes to both disks. */
-export const SNAPSHOT_SPACING_MS = 333
+export const SNAPSHOT_SPACING_MS = 360
 /** How many snapshots may follow each other without that interval, after a pause. */
 export const SNAPSHOT_BURST = 8
 
