@@ -53,7 +53,8 @@ export async function measureWrites(directory, seconds) {
   async function run() {
     await atInterval(() => protection.sendSnapshot(), AbortSignal.timeout(1000 * CHECKPOINT_S - 1))
     const without = await measure(protection, CHECKPOINT_S - 1, atInterval)
-    await protection.sendSnapshot()
+    // The first snapshots have the changes of a whole interval.
+    await withBarriers((options) => protection.sendSnapshot(options), AbortSignal.timeout(INTERVAL_MS))
     return { lossless: await measure(protection, seconds, withBarriers), '--no-lossless': without }
   }
   try {

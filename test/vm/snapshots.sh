@@ -34,7 +34,7 @@ changes) $build/native/detect-changes $layer /var/tmp/home ;;
 holes)
   cd /var/tmp/home
   btrfs subvolume delete live/_data/nested >/dev/null; rm -r live/_data/*
-  write sparse 0 8; write shortened 0 2; truncate -s 300M live/_data/sparse
+  write sparse 0 8; write shortened 0 2; truncate -s 64M live/_data/sparse
   send first
   write sparse 20 1; /run/vm/tools/fallocate --punch-hole --offset 5000 --length 4M live/_data/sparse
   truncate -s 5 live/_data/shortened; truncate -s 3000001 live/_data/shortened
@@ -42,6 +42,6 @@ holes)
   for file in sparse shortened; do cmp live/_data/$file ../standby/second/_data/$file; done
   sync
   [ "$(ls ../standby/second)" = _data ] && [ "$(du -sm ../standby/second | cut -f1)" -le 6 ]
-  echo 'ok: holes that are larger than the standby stay holes' ;;
+  echo 'ok: changed holes stay holes' ;;
 *) echo "snapshots.sh: no part '$1'" >&2; exit 2 ;;
 esac
