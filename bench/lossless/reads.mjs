@@ -1,8 +1,10 @@
 // POSTs that write nothing, one after the other, through each gateway of a lab in turn.
-import { execFileSync } from 'node:child_process'
-import { Agent, request } from 'node:http'
+import { execFile, execFileSync } from 'node:child_process'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
 import { mountTable } from '../../build/src/common/mount-table.js'
+import { netnsPath } from '../../build/src/lab/kernel.js'
 import { call, docker, image, SHOAL, SHOALD, swarm, until, withLab } from '../lib.mjs'
 import { diskWritesOf } from '../volume/disk-writes.mjs'
 
@@ -11,6 +13,7 @@ const DOMAIN = 'query.internal'
 const MEASURED_MS = 30_000
 /** About seven requests a second. */
 const PAUSE_MS = 130
+const WARM_UP_MS = 3000
 const WAIT_S = 180
 const SCRIPT = `#!/bin/sh
 read row </data/rows && printf 'Content-Length: 2\\r\\n\\r\\nok'`
@@ -22,18 +25,11 @@ function mount(isLossless) {
   return `src=data,dst=/data,${labels.map((label) => `volume-label=shoal.${label}`).join()}`
 }
 
-/** Returns the time of one request, in ms. */
-function post({ address }, agent) {
-  const beganMs = performance.now()
-  return new Promise((resolve, reject) => {
-    request(`http://${address}/cgi-bin/query`, { method: 'POST', headers: { host: DOMAIN }, agent })
-      .on('response', (response) => {
-        if (response.statusCode !== 200) reject(new Error(`a request got status ${response.statusCode}`))
-        response.resume().on('end', () => resolve(performance.now() - beganMs))
-      })
-      .on('error', reject)
-      .end()
-  })
+/** Returns the times of the requests, in ms. The client runs on a host of the lab, since only those reach its addresses. */
+async function post(hosts, durationMs, pauseMs) {
+  const client = [join(import.meta.dirname, 'client.mjs'), DOMAIN, durationMs, pauseMs, ...hosts.map((h) => h.address)]
+  const args = [`--net=${netnsPath(hosts[0].netns)}`, process.execPath, ...client]
+  return JSON.parse((await promisify(execFile)('nsenter', args)).stdout)
 }
 
 function writtenBytes({ dataRoot }) {
@@ -50,19 +46,13 @@ async function measure(lab, isLossless) {
   const isReady = ({ Protection, Standby }) =>
     Protection?.Condition === 'protected' && Boolean(Standby.Lossless) === isLossless
   await until('the volume is protected', WAIT_S, () => sleep(500).then(volume).then(isReady))
-  const agent = new Agent({ keepAlive: true })
-  for (const host of hosts) await until('the gateway answers', WAIT_S, () => post(host, agent))
-  for (let i = 0; i < 300; i++) await post(hosts[i % hosts.length], agent)
+  await until('the gateways answer', WAIT_S, () => post(hosts, WARM_UP_MS, 0))
   const { Home, Standby } = await volume()
   const pair = [Home, Standby].map(({ Hostname }) => lab.host(Hostname))
-  const [before, beganMs, timesMs] = [pair.map(writtenBytes), performance.now(), []]
-  while (performance.now() - beganMs < MEASURED_MS) {
-    timesMs.push(await post(hosts[timesMs.length % hosts.length], agent))
-    await sleep(PAUSE_MS)
-  }
+  const [before, beganMs] = [pair.map(writtenBytes), performance.now()]
+  const timesMs = await post(hosts, MEASURED_MS, PAUSE_MS)
   const seconds = (performance.now() - beganMs) / 1000
   const bytesPerS = pair.map((host, i) => (writtenBytes(host) - before[i]) / seconds)
-  agent.destroy()
   if (!isReady(await volume())) throw new Error('the protection of the volume has changed during the run')
   return { timesMs, bytesPerS }
 }

@@ -204,7 +204,9 @@ test.serial("a former home's nodatacow file refuses a hole with the known error,
 test.serial('a standby is mounted with flushoncommit where that is safe, and a home is not', async (t) => {
   const { home, standby, root } = await setUp(t)
   const optionsOf = (directory: string): string[] =>
-    String(execFileSync('findmnt', ['-no', 'OPTIONS', join(directory, 'fs')])).match(/nodev|\w*flushoncommit|discard/g) ?? []
+    String(execFileSync('findmnt', ['-no', 'OPTIONS', join(directory, 'fs')])).match(
+      /nodev|\w*flushoncommit|discard/g,
+    ) ?? []
   await sync(home, standby)
   await sync(home, standby)
   t.deepEqual(optionsOf(join(root, '.standby', COPY)), ['nodev', ...(canFlushOnCommit() ? ['flushoncommit'] : [])])
