@@ -1,15 +1,7 @@
 // What gateways and standbys decide. The numbers are those of docs/internals/barriers.md, "Rules". Pure.
 import { type BarrierTarget, FailoverRequest, type Volume } from '#proto'
 import type { BarrierResult, BarrierTicket } from './contract.js'
-import {
-  GIVE_UP_MS,
-  SILENCE_MS,
-  SNAPSHOT_BURST,
-  SNAPSHOT_SPACING_MS,
-  WAIT_MAX_MS,
-  WAIT_MIN_MS,
-  WAIVE_AFTER_MS,
-} from './options.js'
+import { GIVE_UP_MS, SILENCE_MS, WAIT_MAX_MS, WAIT_MIN_MS, WAIVE_AFTER_MS } from './options.js'
 
 /** What a gateway knows of a volume. The times are of its monotonic clock. */
 export interface TargetState {
@@ -64,15 +56,3 @@ export const mayWaive = ({ beganMs }: Barrier, renewedMs: number, nowMs: number)
 
 /** Rule 4: the failover would discard the write. */
 export const forbidsWaivers = ({ lease }: Volume): boolean => lease?.request === FailoverRequest.FAILOVER_MANUAL
-
-/** Limits the rate of snapshots, as a token bucket. */
-export class SnapshotSpacing {
-  /** When the bucket is full again. */
-  #fullMs = Number.NEGATIVE_INFINITY
-
-  /** Takes a token, and returns how long the snapshot has to wait for it, in ms. */
-  take(nowMs: number): number {
-    this.#fullMs = Math.max(this.#fullMs, nowMs) + SNAPSHOT_SPACING_MS
-    return Math.max(0, this.#fullMs - nowMs - SNAPSHOT_BURST * SNAPSHOT_SPACING_MS)
-  }
-}
