@@ -1,5 +1,6 @@
 import type { Readable } from 'node:stream'
 import { conflict, invalid, notFound, ShoalError, unimplemented } from '../common/index.js'
+import type { StoreSettings } from '../common/rules/store-settings.js'
 import type { Digest } from '../runtime/index.js'
 import type { CreateContainerBody, EndpointSettings, HostConfig } from './api-types.js'
 import { createAttachment } from './attach/attachment.js'
@@ -26,6 +27,8 @@ import type {
   StatsScope,
   WaitCondition,
 } from './contract.js'
+import { ContainerServers } from './databases/container-servers.js'
+import { readStoreSettings } from './databases/persistence.js'
 import { checkRunning, Execs } from './exec/exec.js'
 import { killProcessTree } from './exec/kill-process-tree.js'
 import { changesOf, exportTree, getArchive, putArchive, sizeOf, statPath } from './files/archive.js'
@@ -308,6 +311,12 @@ export class Containers implements ContainerService {
     // Without a terminal there is nothing to resize. dockerd accepts the call all the same.
     if (container.record.config.Tty) await container.live.resize(width, height)
     containerEvent(this.ctx, container, 'resize', { height: String(height), width: String(width) })
+  }
+
+  async storeSettings(reference: string): Promise<StoreSettings[] | null> {
+    const container = await this.#findAfterStart(reference)
+    checkRunning(container)
+    return readStoreSettings(new ContainerServers(container, container.live!))
   }
 
   async top(reference: string, psArgs: string) {

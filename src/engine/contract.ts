@@ -1,6 +1,7 @@
 import type { Readable, Writable } from 'node:stream'
 import type { Int64, UserMaps } from '../common/index.js'
 import type { SecretVariable } from '../common/rules/secret-env.js'
+import type { StoreSettings } from '../common/rules/store-settings.js'
 import type { EndpointRecord, NetworkService, PortPublication } from '../overlay/index.js'
 import type { Digest, Image, ImageService, RootfsPlan, SnapshotService, VolumeService } from '../runtime/index.js'
 import type {
@@ -282,6 +283,8 @@ export interface ContainerService {
     reference: string,
     psArgs: string,
   ): Promise<{ readonly titles: readonly string[]; readonly processes: readonly (readonly string[])[] }>
+  /** When the data stores in a running container write what they have acknowledged. Null if it has neither a volume nor Redis. */
+  storeSettings(reference: string): Promise<StoreSettings[] | null>
   stats(reference: string, scope?: StatsScope): Promise<StatsSample>
   changes(reference: string): Promise<readonly { readonly path: string; readonly kind: 0 | 1 | 2 }[]>
   export(reference: string): Promise<Readable>

@@ -19,6 +19,7 @@ import type {
   PortConfig,
   Secret,
   SessionInfo,
+  StoreSettings,
   Task,
   TaskReadiness,
   TunnelEndpoint,
@@ -55,7 +56,7 @@ export type ReadinessListener = (readiness: TaskReadiness, message: string, firs
 
 /**
  * Drives one task's container for the task's state machine. Calls never overlap, except those of `status`, `logs`,
- * `listeningPorts`, `observe` and `request`. If the task can never run (bad mount, no such image), the error is a ShoalError with fields {rejected: true}. Other
+ * `listeningPorts`, `observe`, `storeSettings` and `request`. If the task can never run (bad mount, no such image), the error is a ShoalError with fields {rejected: true}. Other
  * errors mean REJECTED in `prepare`, and FAILED elsewhere.
  */
 export interface TaskController {
@@ -77,6 +78,8 @@ export interface TaskController {
   listeningPorts?(): Promise<readonly number[] | null>
   /** Reads what shows whether the running task has finished its start. */
   observe?(): Promise<ObservedTask>
+  /** Reads when the running task's data stores write what they have acknowledged. Null if it can have none. */
+  storeSettings?(): Promise<StoreSettings[] | null>
   /** Sends a request to the task. Resolves with the status, or with null if the port is closed. */
   request?(request: DomainCheckJson, signal: AbortSignal): Promise<number | null>
   /** Before a running task is stopped: waits until it has finished the requests that gateways sent it. */

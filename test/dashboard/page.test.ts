@@ -595,7 +595,7 @@ pageTest(
     await tab.show('volumes', '[aria-label="Volumes"]')
     const table = await page.locator('[aria-label="Volumes"]').innerText()
     t.regex(table, /w1\s+Retired copy on w2\s+m1\s+Ready\s+7s behind, automatic failover is armed\s+lossless/)
-    t.regex(table, /Failed over from w2 .*: at most 23s of writes were lost/)
+    t.regex(table, /Failed over from w2 .*: up to 23s of writes were lost/)
     const row = page.locator('tbody tr', { hasText: 'tracker_data.group' })
     const text = await row.innerText()
     t.regex(text, /tracker_attachments\s+tracker_database\s+Manual.*further behind.*92%\s+37 GiB of 40 GiB/s)

@@ -24,6 +24,7 @@ import { retirementMs } from '../../common/rules/retired-copy.js'
 import {
   type ClusterVolume,
   type FeatureApis,
+  failoverLoss,
   listVolumes,
   losslessObstacle,
   type NodeProxy,
@@ -387,18 +388,10 @@ function retiredAt(id: string): string | null {
   return ms === null ? null : rfc3339(ms)
 }
 
-const failoverJson = ({
-  time,
-  fromHostname,
-  toHostname,
-  maxLossMs,
-  isAutomatic,
-  isLossless,
-}: VolumeFailover): FailoverJson => ({
-  Time: rfc3339((time?.seconds ?? 0) * 1000),
-  From: fromHostname,
-  To: toHostname,
-  MaxLossSeconds: maxLossMs === null ? null : maxLossMs / 1000,
-  Automatic: isAutomatic,
-  ...(isLossless && { Lossless: true }),
+const failoverJson = (failover: VolumeFailover): FailoverJson => ({
+  Time: rfc3339((failover.time?.seconds ?? 0) * 1000),
+  From: failover.fromHostname,
+  To: failover.toHostname,
+  Automatic: failover.isAutomatic,
+  ...failoverLoss(failover),
 })

@@ -1,7 +1,5 @@
-// Translates `shoal protect --dump` into labels, and finds the data stores that a standby protects badly. Pure.
-import { REDIS } from '../../common/rules/data-stores.js'
+// Translates `shoal protect --dump` into labels. Pure.
 import { AUTO_DUMP, DUMP_LABEL, dumpCommandOf, parseCommand } from '../../common/rules/dumps.js'
-import type { Service } from '../../compose/index.js'
 import { checkFlag } from '../deploy/check-flag.js'
 import {
   type DumpProjects,
@@ -22,8 +20,6 @@ export interface DumpChanges {
   /** The services that get a dump without a flag. */
   readonly defaults: readonly string[]
   readonly warnings: readonly string[]
-  /** The warnings for a project with a standby. */
-  readonly standbyWarnings: readonly string[]
 }
 
 export interface ScheduledProjects extends DumpProjects {
@@ -82,17 +78,5 @@ export function dumpChanges(projects: ScheduledProjects, flags: readonly string[
       projects,
       Object.keys(declared.services).filter((name) => !given.has(name)),
     ),
-    standbyWarnings: stores
-      .filter(([, service]) => storeOf(service) === REDIS && savesHourly(service))
-      .map(
-        ([name]) =>
-          `${name} saves fewer than 100 changes only once an hour, so a failover can lack them: unless it is a cache, add "--appendonly yes" to its command. If it has data, first run "CONFIG SET appendonly yes" in it, or it starts empty`,
-      ),
   }
-}
-
-/** Whether Redis has its default persistence, as far as the Compose file shows. */
-function savesHourly({ command, entrypoint, environment }: Service): boolean {
-  const settings = [entrypoint ?? [], command ?? [], Object.values(environment ?? {})].flat().join(' ')
-  return !/--appendonly[ "']+yes|--save\b|\.(conf|sh)\b/i.test(settings)
 }

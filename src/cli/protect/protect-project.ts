@@ -8,7 +8,6 @@ import { DOMAIN_LABEL } from '../../common/rules/domain-labels.js'
 import type { Labels } from '../../common/rules/labels.js'
 import { isNoHold } from '../../common/rules/request-hold.js'
 import { requireSizeForData, volumeSizeBytes } from '../../common/rules/volume-size.js'
-import { standbyIntervalMs } from '../../common/rules/volume-standby.js'
 import { humanSize } from '../../common/size.js'
 import type { Project } from '../../compose/index.js'
 import { translateProject } from '../../compose/translate/index.js'
@@ -159,11 +158,10 @@ export async function protectProject(context: Context, given: ProtectFlags): Pro
     ...(wrongPorts.length > 0 ? wrongPorts : published.warnings),
     ...closedPortWarnings(ports, routes),
     ...projectWarnings(classified, protection),
-    ...losslessWarnings(published.project, classified, protection),
+    ...losslessWarnings(published.project, protection),
     ...paths.warnings,
     ...health.warnings,
     ...(labels[BACKUP_LABEL] ? dumps.warnings : []),
-    ...(standbyIntervalMs(labels) ? dumps.standbyWarnings : []),
   ]
   for (const warning of warnings) context.warn(printable(warning))
   if (dumps.lines.length > 0 && !labels[BACKUP_LABEL])

@@ -5,7 +5,8 @@ import { parseRoute } from '../../common/rules/domain-route.js'
 import type { Labels } from '../../common/rules/labels.js'
 import { isLoopback } from '../../common/rules/open-ports.js'
 import { pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
-import { unprotectedWrites } from '../../common/rules/unprotected-writes.js'
+import { storeSettings } from '../../common/rules/store-settings.js'
+import { delayedWrites, portWrites } from '../../common/rules/unprotected-writes.js'
 import { fenceObstacle } from '../../common/rules/volume-failover.js'
 import { labelledSizeBytes } from '../../common/rules/volume-size.js'
 import {
@@ -122,23 +123,25 @@ export function summaryLines(
 const hasBarriers = ({ labels, routes }: Protection): boolean =>
   failoverMaxLossMs(labels) > 0 && losslessLabel(labels) !== false && [...routes.values()].flat().length > 0
 
-/** Names the writes that a lossless failover does not cover. `project` has the ports that stay published. */
-export function losslessWarnings(project: Project, classified: Classification, protection: Protection): string[] {
-  if (!hasBarriers(protection)) return []
-  const { services, volumes } = classified.project
-  return Object.entries(project.services)
-    .flatMap(([name, { image = '', entrypoint, command, ports = [] }]) =>
-      unprotectedWrites({
-        name,
-        image,
-        words: [entrypoint ?? [], command ?? []].flat(),
-        publishedPorts: ports.flatMap(({ host_ip = '', published, target }) =>
-          isLoopback(host_ip) ? [] : published || (target ?? []),
-        ),
-        mountsData: services[name]?.volumes?.some(({ source = '' }) => isProjectData(volumes[source] ?? {})) ?? false,
-      }),
-    )
-    .map((writes) => `a failover can still lose ${writes}`)
+/** Names the writes that a standby can lack although it is up to date. `project` has the ports that stay published. */
+export function losslessWarnings(project: Project, protection: Protection): string[] {
+  if (!standbyIntervalMs(protection.labels)) return []
+  return Object.entries(project.services).flatMap(
+    ([name, { image = '', entrypoint, command, environment, ports = [] }]) => {
+      const published = ports.flatMap(({ host_ip = '', published, target }) =>
+        isLoopback(host_ip) ? [] : published || (target ?? []),
+      )
+      const env = Object.entries(environment ?? {}).map(([key, value]) => `${key}=${value ?? ''}`)
+      // Configuration files are read by the task's node, and `shoal check` has the result.
+      const delayed = storeSettings({ image, words: [entrypoint ?? [], command ?? []].flat(), env })
+        .filter(({ persistence }) => persistence !== 'redis-unknown')
+        .flatMap((settings) => delayedWrites(settings) ?? [])
+      return [
+        ...(hasBarriers(protection) ? portWrites(name, published) : []),
+        ...delayed.map(({ cause, remedy }) => `the last writes to ${name}, which ${cause}: ${remedy}`),
+      ].map((writes) => `a failover can still lose ${writes}`)
+    },
+  )
 }
 
 /** Warns of what in the project's files limits its protection. */

@@ -1,5 +1,6 @@
 // The response of `GET /shoal/forecast` (docs/reference/forecast.md). The dashboard's page imports this too.
 import { goDuration } from '../duration.js'
+import { type LossJson, memoryText } from './loss.js'
 
 /** From the best to the worst. `not serving` is the state before the failure. */
 export const OUTCOMES = ['keeps serving', 'returns', 'not serving', 'needs an operator'] as const
@@ -37,14 +38,12 @@ export interface Reason {
   readonly Remedy: string
 }
 
-export interface Impact {
+export interface Impact extends LossJson {
   readonly Outcome: Outcome
   /** An estimate. Null if it does not return by itself. */
   readonly DowntimeSeconds: number | null
   /** For how long before the failure writes may be lost. Null if data stays on a failed host. */
   readonly MaxLossSeconds: number | null
-  /** Set if those do not include the writes that were acknowledged through a domain. */
-  readonly Lossless?: true
 }
 
 export interface ServiceForecast extends Impact {
@@ -91,11 +90,13 @@ export interface Forecast {
 }
 
 /** "returns after about 1m15s; up to 2m0s of writes are lost" */
-export function impactText({ Outcome, DowntimeSeconds, MaxLossSeconds, Lossless }: Impact): string {
+export function impactText(impact: Impact): string {
+  const { Outcome, DowntimeSeconds, MaxLossSeconds, Lossless } = impact
   const outcome = Outcome === 'returns' ? `returns after about ${goDuration(DowntimeSeconds! * 1e9)}` : Outcome
   if (MaxLossSeconds === null) return `${outcome}; data stays on the failed host`
   if (Lossless) return `${outcome}; no write that was acknowledged through a domain is lost`
-  if (MaxLossSeconds > 0) return `${outcome}; up to ${goDuration(MaxLossSeconds * 1e9)} of writes are lost`
+  if (MaxLossSeconds > 0)
+    return `${outcome}; up to ${goDuration(MaxLossSeconds * 1e9)} of writes are lost${memoryText(impact, 'present')}`
   return Outcome === 'returns' ? `${outcome}; no data is lost` : outcome
 }
 

@@ -8,6 +8,7 @@ const THIS_RELEASE = '0.9.0'
 /** The features of this release. Each has one line, which says what it stands for. A name is never reused. */
 const SINCE_0_9_0 = [
   'copy-recovery', // the present version of a database, which recovers its files on the copy of a rehearsal
+  'loss-forecast', // the data stores in the record of a failover, and the barriers of stacks that share a network
   'migration-digests', // the migrations of a project's own code, which choose the method of a deploy
   'partial-cutover', // the services that keep running in a cutover, and those that start after it
   'project-health-checks', // the health checks that are advisory, and the ports of a service's first start

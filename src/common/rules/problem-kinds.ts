@@ -756,7 +756,7 @@ const DEFINITIONS = {
     subjects: ['volume'],
     severity: 'warning',
     meaning:
-      'A failover could lose acknowledged writes: for a minute, its standby has been too slow for [writes to wait](failover.md#lossless-failover), or has not heard a gateway',
+      'A failover could lose acknowledged writes: its standby has been too slow for [writes to wait](failover.md#lossless-failover) for five minutes in all, or has not heard a gateway for a minute',
     remedy: 'Correct the cause that the message names. It ends ten minutes after the standby was last too slow',
   },
   failover_refused: {

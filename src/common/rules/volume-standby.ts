@@ -1,3 +1,4 @@
+import type { LossJson } from '../api/loss.js'
 import { goDuration, parseNonNegativeDuration } from '../duration.js'
 import { invalid } from '../errors.js'
 import { printable } from '../printable.js'
@@ -145,7 +146,7 @@ export interface StandbyJson {
 }
 
 /** The field `LastFailover` of a volume in `GET /shoal/volumes`. */
-export interface FailoverJson {
+export interface FailoverJson extends Omit<LossJson, 'Unbounded'> {
   readonly Time: string
   /** The host names of the former home and, in the next field, of the new one. */
   readonly From: string
@@ -153,8 +154,6 @@ export interface FailoverJson {
   /** The most that the failover has lost, or null if no bound is known. */
   readonly MaxLossSeconds: number | null
   readonly Automatic: boolean
-  /** Set if it has lost no write that was acknowledged through a gateway. */
-  readonly Lossless?: true
 }
 
 /** Describes a standby, as in "w2, 7s behind, armed". */

@@ -100,13 +100,26 @@ export class ContainerServers {
     })
   }
 
-  async #read(path: string): Promise<string | null> {
+  /** Returns a file's text or, for a path that ends with a slash, a name in each line. Null if it cannot be read as that. */
+  async configuration(path: string): Promise<string | null> {
+    try {
+      if (!path.endsWith('/')) return await this.#read(path, null)
+      await using handle = await openInRoot(this.#root, path)
+      return (await readdir(pathOf(handle))).join('\n')
+    } catch {
+      return null
+    }
+  }
+
+  /** @param unreadable the result for a binary or large file */
+  async #read(path: string, unreadable: '' | null = ''): Promise<string | null> {
     await using handle = await openInRoot(this.#root, path)
     const stats = await handle.stat()
     if (!stats.isFile()) return null
     // Files of /proc have no size, and may have no end.
-    if (stats.size === 0 || stats.size > TEXT_BYTES_MAX) return ''
+    if (stats.size === 0) return ''
+    if (stats.size > TEXT_BYTES_MAX) return unreadable
     const bytes = await readFile(pathOf(handle))
-    return bytes.includes(0) ? '' : bytes.toString('utf8')
+    return bytes.includes(0) ? unreadable : bytes.toString('utf8')
   }
 }

@@ -6,6 +6,8 @@ import { expandValue, expandWord, parseScript, type ShellCommand, type ShellStat
 export interface ExpectedServer extends ServerData {
   /** False if that depends on a condition in a script. */
   readonly isCertain: boolean
+  /** Its arguments and its working directory at its start, if they are known. They may contain `UNKNOWN`. */
+  readonly start?: { readonly args: readonly string[]; readonly cwd: string }
 }
 
 /** What a command is expected to do. */
@@ -86,7 +88,7 @@ class EntrypointReader {
     const readConfig = async (path: string): Promise<string | null> =>
       this.#changed.has(path) && !this.container.hasRun ? null : this.#read(path)
     const server = await serverData({ ...process, argv, readConfig })
-    if (server) return [{ ...server, isCertain: process.isCertain }]
+    if (server) return [{ ...server, isCertain: process.isCertain, start: { args, cwd: process.cwd } }]
     const bitnamiScript = BITNAMI_SCRIPT.exec(program)?.[2]
     if (bitnamiScript === 'entrypoint') return this.run(args, process, depth + 1)
     if (bitnamiScript === 'run') return [await this.#bitnamiServer(process, depth)]

@@ -1,5 +1,6 @@
 // Where PostgreSQL, Redis and Valkey keep their data, by their command lines and configuration files.
 import { posix } from 'node:path'
+import { fieldsOf, redisDirectives } from '../../common/rules/store-settings.js'
 import { UNKNOWN, VALUE_CHARS_MAX } from './shell-script.js'
 
 /** Valkey uses the files of Redis. */
@@ -63,12 +64,7 @@ function postgresData(args: readonly string[], { variables, cwd }: Invocation): 
 async function redisData(args: readonly string[], { cwd, readConfig }: Invocation): Promise<ServerData | null> {
   if (/^(-[vh]|--(version|help|test-memory|check-system))$/.test(args[0] ?? '')) return null
   if (args.includes('--sentinel')) return { kind: 'Redis', directory: cwd, files: [] }
-  // Arguments are directives that follow those of the configuration file. One argument may hold a whole directive.
-  const directives: string[][] = []
-  for (const arg of args)
-    if (arg.startsWith('--')) directives.push(fieldsOf(arg.slice(2)))
-    else if (directives.length > 0) directives.at(-1)!.push(arg)
-    else directives.push(['include', arg])
+  const directives = redisDirectives(args)
   const settings = new Map<string, string>()
   let [directory, includes] = [cwd, 0]
   for (let next = directives.shift(); next; next = directives.shift()) {
@@ -93,6 +89,3 @@ async function redisData(args: readonly string[], { cwd, readConfig }: Invocatio
   ]
   return { kind: 'Redis', directory, files: [save, appendOnly, ...files].join().includes(UNKNOWN) ? null : files }
 }
-
-const fieldsOf = (line: string): string[] =>
-  [...line.matchAll(/"([^"]*)"|'([^']*)'|\S+/g)].map(([field, double, single]) => double ?? single ?? field)

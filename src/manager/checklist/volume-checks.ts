@@ -3,12 +3,12 @@ import { ProtectionState, type Volume } from '#proto'
 import type { CheckFinding } from '../../common/api/checklist.js'
 import { isLoopback } from '../../common/rules/open-ports.js'
 import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
-import { unprotectedWrites } from '../../common/rules/unprotected-writes.js'
+import { portWrites } from '../../common/rules/unprotected-writes.js'
 import { BEING_ARMED } from '../../common/rules/volume-protection.js'
 import { currentDumpFailures, dumpFailureText, dumpRemedy } from '../backups/dumps.js'
 import { replicaVolumes } from '../backups/replicas.js'
 import { lastVerification } from '../backups/verifications.js'
-import { asynchronousDatabase, losslessObstacle, writingServices } from '../failover/barriers.js'
+import { expectedLoss } from '../failover/expected-loss.js'
 import { wantsFailover } from '../failover/obstacles.js'
 import { failoverRemedy } from '../failover/remedy.js'
 import { lastBackupMs, volumeJobId } from '../objects/index.js'
@@ -16,7 +16,14 @@ import { serviceName } from '../placement/placement-labels.js'
 import { inProject, isProjectData, projectOf, volumeText } from '../problems/projects.js'
 import { protectionContext, protectionOf } from '../protection/index.js'
 import type { ReadView } from '../store/index.js'
-import { BACKUP_LABEL, HOME_LABEL, listVolumes, memberNames, VolumeIndex, wantsStandby } from '../volume-model/index.js'
+import {
+  BACKUP_LABEL,
+  HOME_LABEL,
+  listVolumes,
+  stackServices,
+  VolumeIndex,
+  wantsStandby,
+} from '../volume-model/index.js'
 import { exclusionsOf, hostPathFindings } from './backup-coverage.js'
 import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
 
@@ -58,30 +65,28 @@ export const failover = ofVolumes((facts, name, volume) => {
   return failed(cause, advice)
 })
 
-/** Names the writes that a volume with barriers can still lose. Only the operator knows whether they matter. */
+/** Names the writes that a failover can lose beyond the limit of its labels. Only the operator knows whether they matter. */
 function losslessFinding({ view, services }: ChecklistFacts, subject: string, volume: Volume): CheckFinding | null {
-  if (!volume.lease?.gatewayIds.length) return null
-  const obstacle = losslessObstacle(view, volume)
-  if (obstacle)
+  const { obstacles, stores } = expectedLoss(view, volume)
+  const lead = `a failover of ${subject} could lose acknowledged writes`
+  if (stores.length > 0)
     return unknown(
-      `a failover of ${subject} could lose acknowledged writes now: ${obstacle}`,
-      asynchronousDatabase(view, volume)
-        ? remedy('remove that setting if its last commits matter')
-        : remedy(step`see when it is lossless with shoal volume ls --cluster`),
+      `${lead}: ${stores.map(({ name, cause }) => `${name} ${cause}`).join('; ')}`,
+      remedy([...new Set(stores.map((store) => `for ${store.name}, ${store.remedy}`))].join('; ')),
     )
-  const users = view.servicesUsingVolumes(memberNames(view, volume))
-  const visible = writingServices(view, volume).filter(({ id }) => services.some((service) => service.id === id))
+  if (!volume.lease?.gatewayIds.length) return null
+  if (obstacles[0])
+    return unknown(
+      `${lead} now: ${obstacles[0].cause}`,
+      remedy(step`see when it is lossless with shoal volume ls --cluster`),
+    )
+  const visible = stackServices(view, volume).filter(({ id }) => services.some((service) => service.id === id))
   const writes = visible.flatMap((service) => {
-    const { image = '', command = [], args = [] } = service.spec?.task?.container ?? {}
-    return unprotectedWrites({
-      name: serviceName(service),
-      image,
-      words: [...command, ...args],
-      publishedPorts: (service.endpoint?.ports ?? []).flatMap(({ hostIp, publishedPort }) =>
-        isLoopback(hostIp) ? [] : publishedPort,
-      ),
-      mountsData: users.some(({ id }) => id === service.id),
-    })
+    const ports = (service.endpoint?.ports ?? []).filter(({ hostIp }) => !isLoopback(hostIp))
+    return portWrites(
+      serviceName(service),
+      ports.map(({ publishedPort }) => publishedPort),
+    )
   })
   if (writes.length === 0) return null
   return unknown(

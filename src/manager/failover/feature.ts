@@ -1,6 +1,6 @@
 import { type Feature, forComponent, started } from '../feature/index.js'
 import { admission } from './admission.js'
-import { barrierProblems } from './barriers.js'
+import { barrierProblems } from './barrier-problems.js'
 import { failoverProblems } from './problems.js'
 import { FailoverReconciler } from './reconciler.js'
 

@@ -5,7 +5,8 @@ import { LACKS_DEPLOY_DATA } from '../../common/rules/failover-loss.js'
 import { dataPathAddressOf, equal, hostnameOf, isLostNode } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { lacksDeployData, standbyObstacle, standbyStatus, VolumeIndex } from '../volume-model/index.js'
-import { asynchronousDatabase, barrierGatewayIds } from './barriers.js'
+import { barrierGatewayIds } from './barriers.js'
+import { expectedLoss } from './expected-loss.js'
 import { armingObstacle, wantsFailover } from './obstacles.js'
 import { fenceReport, grantReport, reportedText } from './reports.js'
 
@@ -35,14 +36,8 @@ export function planFailover(
   const expired = expiredGrant(view, volume)
   const refusal = expired ? refusalOf(view, volume, expired) : ''
   const isManual = lease?.request === FailoverRequest.FAILOVER_MANUAL
-  const gatewayIds = barrierGatewayIds(view, volume)
   if (expired && !refusal && expired.claimedEpoch === expired.expiredEpoch) {
-    // The standby's evidence covers only the gateways that it was told of.
-    const isLossless =
-      expired.isLossless &&
-      gatewayIds.length > 0 &&
-      equal(gatewayIds, lease?.gatewayIds) &&
-      !asynchronousDatabase(view, volume)
+    const { isLossless } = expectedLoss(view, volume, { expired })
     return { action: 'promote', loss: { maxLossMs: expired.maxLossMs, isAutomatic: !isManual, isLossless } }
   }
 
@@ -54,7 +49,7 @@ export function planFailover(
     obstacle: armingObstacle(view, volume),
     request: isManual ? FailoverRequest.FAILOVER_MANUAL : automatic,
     refusal,
-    gatewayIds,
+    gatewayIds: barrierGatewayIds(view, volume),
   })
   const fence = fenceReport(view, volume)
   if (!isArmed && !next.obstacle && fence?.isReady && fence.leaseId === next.id && fence.epoch === failoverEpoch + 1)

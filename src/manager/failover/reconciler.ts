@@ -9,8 +9,8 @@ import { fencedTasks } from './fenced-tasks.js'
 import { type FailoverStep, planFailover } from './plan.js'
 
 const KEY_BYTES = 32
-/** Barriers depend on the domains, and on a project's default. */
-const KINDS: readonly StoreEvent['kind'][] = ['volume', 'node', 'cluster', 'domain', 'projectRecord']
+/** Barriers depend on the domains, on the networks of services, and on a project's default. */
+const KINDS: readonly StoreEvent['kind'][] = ['volume', 'node', 'cluster', 'domain', 'service', 'projectRecord']
 
 /** Arms, disarms and fails over volumes on the leader. */
 export class FailoverReconciler {

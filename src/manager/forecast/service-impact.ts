@@ -8,9 +8,10 @@ import {
   type ServiceForecast,
   survives,
 } from '../../common/api/forecast.js'
+import type { LossJson } from '../../common/api/loss.js'
 import { failoverMaxLossMs, type Steps } from '../../common/index.js'
 import { isOfProject } from '../../common/rules/listening.js'
-import { losslessObstacle } from '../failover/barriers.js'
+import { expectedLoss } from '../failover/expected-loss.js'
 import { commitObstacle } from '../failover/quorum.js'
 import {
   hasSameContainer,
@@ -23,7 +24,7 @@ import {
   usesGateway,
 } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
-import { sampleTask, volumeName } from '../volume-model/index.js'
+import { memoryDelayMs, sampleTask, volumeName } from '../volume-model/index.js'
 import { reason, type ServiceState, volumesOf } from './baseline.js'
 import { dataLeftBehind, failoverReason, missingSources, volumeReason } from './data-reasons.js'
 import type { DryRun } from './dry-run.js'
@@ -73,21 +74,47 @@ export function* serviceImpact(context: Context, state: ServiceState, runs: read
     results.some((r) => r.Reasons.every(({ Kind }) => Kind !== found.Kind))
       ? { ...found, Cause: `if other tasks are placed first, ${found.Cause}` }
       : found
-  return { ...worst!, ...worstImpact(results), Reasons: worst!.Reasons.map(qualified) }
+  return { Name: worst!.Name, ...worstImpact(results), Reasons: worst!.Reasons.map(qualified) }
 }
 
 export const worstFirst = (a: Impact, b: Impact): number => OUTCOMES.indexOf(b.Outcome) - OUTCOMES.indexOf(a.Outcome)
 
-export function worstImpact(impacts: readonly Impact[]): Impact {
-  const max = (a: number | null, b: number | null): number | null => (a === null || b === null ? null : Math.max(a, b))
-  const withLoss = impacts.filter((impact) => impact.MaxLossSeconds !== 0)
+type Loss = LossJson & Pick<Impact, 'MaxLossSeconds'>
+
+const max = (a: number | null, b: number | null): number | null => (a === null || b === null ? null : Math.max(a, b))
+
+export const worstImpact = (impacts: readonly Impact[]): Impact => ({
+  Outcome: impacts.toSorted(worstFirst)[0]?.Outcome ?? 'keeps serving',
+  DowntimeSeconds: impacts.map((impact) => impact.DowntimeSeconds).reduce(max, 0),
+  ...worstLoss(impacts),
+})
+
+function worstLoss(all: readonly Loss[]): Loss {
+  const losses = all.filter(({ MaxLossSeconds }) => MaxLossSeconds !== 0)
+  const MemoryStores = [...new Set(losses.flatMap((loss) => loss.MemoryStores ?? []))]
   return {
-    Outcome: impacts.toSorted(worstFirst)[0]?.Outcome ?? 'keeps serving',
-    DowntimeSeconds: impacts.map((impact) => impact.DowntimeSeconds).reduce(max, 0),
-    MaxLossSeconds: impacts.map((impact) => impact.MaxLossSeconds).reduce(max, 0),
-    ...(withLoss.length > 0 && withLoss.every((impact) => impact.Lossless) && { Lossless: true }),
+    MaxLossSeconds: losses.map((loss) => loss.MaxLossSeconds).reduce(max, 0),
+    ...(losses.length > 0 && losses.every((loss) => loss.Lossless) && { Lossless: true }),
+    ...(MemoryStores.length > 0 && { MemoryStores }),
+    ...(losses.some((loss) => loss.Unbounded) && { Unbounded: true }),
   }
 }
+
+/** The losses of each failure by volume, since all services of a volume ask for the same. */
+const knownLosses = new WeakMap<Context, Map<Volume, Loss>>()
+
+/** Returns what the failover of a volume loses. */
+const lossOf = (context: Context, volume: Volume): Loss =>
+  knownLosses.getOrInsert(context, new Map()).getOrInsertComputed(volume, () => {
+    const { isLossless, stores } = expectedLoss(context.view, volume, { lost: context.lost })
+    const limitedMs = memoryDelayMs(stores.filter(({ maxDelayMs }) => maxDelayMs !== null))!
+    return {
+      MaxLossSeconds: Math.ceil((failoverMaxLossMs(volume.spec?.annotations?.labels) + limitedMs) / 1000),
+      ...(isLossless && { Lossless: true }),
+      MemoryStores: stores.map(({ name }) => name),
+      ...(memoryDelayMs(stores) === null && { Unbounded: true }),
+    }
+  })
 
 function* impactOfRun(context: Context, state: ServiceState, run: DryRun | null): Steps<ServiceForecast> {
   const { view, lost } = context
@@ -114,19 +141,14 @@ function* impactOfRun(context: Context, state: ServiceState, run: DryRun | null)
     ),
     ...failedOver.map((volume) => failoverReason(context, volume)),
   ]
-  const lossMs = Math.max(0, ...failedOver.map(({ spec }) => failoverMaxLossMs(spec?.annotations?.labels)))
   const isDataLeft = leftBehind.length + fileServers.length > 0
-  // The standby has to hear all gateways but the home's after the failure.
-  const isLossless = (volume: Volume): boolean =>
-    losslessObstacle(view, volume) === '' && !volume.lease?.gatewayIds.some((id) => id !== volume.home && lost.has(id))
   return {
     Name: serviceName(service),
     Outcome: outcome,
     DowntimeSeconds: survives(outcome)
       ? Math.ceil((verdict.downtimeMs ?? 0) / 1000 / DOWNTIME_STEP_S) * DOWNTIME_STEP_S
       : null,
-    MaxLossSeconds: isDataLeft ? null : Math.ceil(lossMs / 1000),
-    ...(!isDataLeft && lossMs > 0 && failedOver.every(isLossless) && { Lossless: true }),
+    ...(isDataLeft ? { MaxLossSeconds: null } : worstLoss(failedOver.map((volume) => lossOf(context, volume)))),
     Reasons: [...new Map(reasons.map((found) => [found.Cause, found])).values()].slice(0, REASONS_MAX),
   }
 }

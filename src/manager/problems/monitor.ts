@@ -8,7 +8,7 @@ import type { RaftNode } from '../../raft/index.js'
 import { NO_LEADER_MS } from '../leader/index.js'
 import { clusterMs, millis } from '../objects/index.js'
 import type { Commit, ReadView, ReplicatedStore } from '../store/index.js'
-import { runningVolumeOf } from '../volume-model/index.js'
+import { runningHostIds } from '../volume-model/index.js'
 import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, StatusSource } from './contract.js'
 import { copyWithProblem } from './copy-problems.js'
 import { nextIncidents, withStored } from './incident-state.js'
@@ -139,13 +139,15 @@ export class StatusMonitor implements StatusSource {
     const view = this.modules.store.view()
     const now = this.modules.store.now()
     const nodes = view.list('node')
+    const runningIds = runningHostIds(view)
+    this.#services.setRunningHosts(runningIds)
     const evaluated = this.#services.evaluate(view, clusterMs(now))
     const services = evaluated.map((s) => s.summary)
     const unresponsiveMs = this.modules.unresponsiveMs?.()
     const found = [
       ...commitProblems(this.modules.raft.status(), nodes, this.modules.commitFailure?.() ?? null),
       ...swarmProblems(nodes),
-      ...nodes.flatMap((node) => nodeProblems(node, unresponsiveMs, runningVolumeOf(view, node) !== undefined)),
+      ...nodes.flatMap((node) => nodeProblems(node, unresponsiveMs, runningIds.includes(node.id))),
       ...evaluated.flatMap((s) => s.problems),
       ...this.modules.rules.flatMap((rule) => this.#runRule(rule, view, now)),
     ]

@@ -3,6 +3,7 @@ import { forEachInSteps, runAtOnce, type Steps } from '../../common/index.js'
 import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import {
   attemptOf,
+  equal,
   isGlobal,
   isLostNode,
   isOfEarlierRun,
@@ -33,6 +34,7 @@ export class ServiceCache {
   /** The services that have not changed since `refresh` began to evaluate them. */
   readonly #refreshed = new Set<string>()
   readonly #restarts = new Map<string, number>()
+  #runningHostIds: readonly string[] = []
 
   /** Starts over from this state. The steps have to end before the next call of any method. */
   load(view: ReadView): Steps {
@@ -92,6 +94,14 @@ export class ServiceCache {
     }
   }
 
+  /** Takes the nodes that are down, although their hosts and containers run. */
+  setRunningHosts(nodeIds: readonly string[]): void {
+    if (equal(nodeIds, this.#runningHostIds)) return
+    this.#runningHostIds = nodeIds
+    this.#results.clear()
+    this.#refreshed.clear()
+  }
+
   evaluate(view: ReadView, nowMs: number): EvaluatedService[] {
     return view
       .list('service')
@@ -140,7 +150,10 @@ export class ServiceCache {
         tasksByNode: new Map(tasks.runningByNode),
         restarts: this.#restarts.get(service.id) ?? 0,
       },
-      problems: serviceProblems({ service, status, slots, condition }, { nowMs, nodeName: nameOfNode, isLost }),
+      problems: serviceProblems(
+        { service, status, slots, condition },
+        { nowMs, nodeName: nameOfNode, isLost, runningHostIds: this.#runningHostIds },
+      ),
     }
   }
 

@@ -16,6 +16,7 @@ import {
   isUpdating,
   isWanted,
   millis,
+  serves,
   stateOf,
   statusMs,
   TIMED_OUT_MESSAGE,
@@ -185,7 +186,8 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
   const count = `${running} of ${wanted} tasks run: `
   const shortage = waiting.some((t) => t.startAfter !== null) ? 'restarting' : 'starting'
   const loop = history.crashLoop()
-  const isCritical = !isJob(service) && condition.serving <= (loop ? history.runningInLoop() : 0)
+  const serving = condition.serving + history.withoutDaemon().filter((task) => serves(task, service)).length
+  const isCritical = !isJob(service) && serving <= (loop ? history.runningInLoop() : 0)
   const crashing = (cause: Cause, prefix = ''): Finding => ({
     kind: CRASH_LOOP,
     cause: prefix + cause.text,
@@ -225,6 +227,8 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
   if (exit) return [missing(exit, exit.isFinal || history.keepsBeingRejected())]
   if (condition.desired === 0) return [missing({ text: 'its nodes are down' }, true)]
   const unreachable = waiting.length === 0 && history.unreachable()
+  if (unreachable && serving > condition.serving)
+    return [{ ...missing(unreachable), cause: `${running} of ${wanted} tasks report their state: ${unreachable.text}` }]
   if (unreachable) return [missing(unreachable)]
   const stage = mostFrequent(waiting.map(stateOf))
   const text = stage === undefined ? 'the missing tasks are being created' : BEFORE_START.get(stage)

@@ -28,6 +28,8 @@ export interface HistoryContext {
   readonly nodeName: (id: string) => string | undefined
   /** Whether the node is down, or was removed. */
   readonly isLost: (nodeId: string) => boolean
+  /** The nodes that are down, although their hosts and containers run. */
+  readonly runningHostIds?: readonly string[]
 }
 
 const EXIT_VERBS: Readonly<Partial<Record<TaskState, string>>> = {
@@ -110,12 +112,23 @@ export class TaskHistory {
     return { task, isFinal: !isReplaced, text: `a task ${verb}${this.#ending(task)}; ${next}` }
   }
 
+  /** The tasks that still run, and are not replaced, although the daemon of their host does not answer. */
+  withoutDaemon(): Task[] {
+    const { runningHostIds = [] } = this.context
+    return this.#slots
+      .flat()
+      .flatMap(({ task }) => (isRunning(task) && runningHostIds.includes(task.nodeId) ? task : []))
+  }
+
   /** A task that is not replaced although its node is down, as one whose volume has a lease. Null if there is none. */
   unreachable(): Cause | null {
     const { isLost, nodeName } = this.context
     const task = this.#slots.flat().find(({ task }) => isRunning(task) && isLost(task.nodeId))?.task
     const node = task && nodeName(task.nodeId)
-    return node ? { text: `node ${node} is down, so the state of its task is unknown` } : null
+    if (!node) return null
+    return this.withoutDaemon().includes(task)
+      ? { text: `${node} still runs its task, but shoald there does not answer, and would not restart it` }
+      : { text: `node ${node} is down, so the state of its task is unknown` }
   }
 
   /** The task that failed last, in any slot. Null if there is none. */

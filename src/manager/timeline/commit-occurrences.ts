@@ -5,6 +5,7 @@ import type { Change, Occurrence } from './occurrence.js'
 import { pointChanges, pointWarnings } from './point-changes.js'
 import { deploymentChanges, serviceChanges, taskChanges } from './service-changes.js'
 import { backupChanges, volumeChanges } from './volume-changes.js'
+import { waiverChanges } from './waiver-changes.js'
 
 /** What a commit adds to the timeline. `view` is the state after it. Pure. */
 export function commitOccurrences({ version, events }: Commit, view: ReadView, nowMs: number): Occurrence[] {
@@ -25,7 +26,11 @@ function changesOf(event: StoreEvent, view: ReadView): Iterable<Change> {
     case 'deployment':
       return deploymentChanges(event.old, event.object)
     case 'node':
-      return [...nodeChanges(view, event.old, event.object), ...pointWarnings(view, event.old, event.object)]
+      return [
+        ...nodeChanges(view, event.old, event.object),
+        ...pointWarnings(view, event.old, event.object),
+        ...waiverChanges(view, event.old, event.object),
+      ]
     case 'cluster':
       return maintenanceChanges(event.old, event.object)
     case 'volume':

@@ -1,6 +1,8 @@
 // What the store says about a volume's standby. Pure.
 import type { StandbyStatus, Volume, VolumeFailover } from '#proto'
-import { type StandbyState, secondsText, standbyIntervalMs } from '../../common/index.js'
+import { pastLossText } from '../../common/api/loss.js'
+import { type StandbyState, standbyIntervalMs } from '../../common/index.js'
+import type { FailoverJson } from '../../common/rules/volume-standby.js'
 import { isLostNode } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { standbysByCopyId } from './node-reports.js'
@@ -28,13 +30,21 @@ export const withoutStandby = (volume: Volume): Volume =>
     ? { ...volume, standby: null, lease: null, isArmed: false, failoverEpoch: volume.failoverEpoch + 1 }
     : volume
 
+/** Returns what a failover has lost, with a bound that also holds for the stores that kept writes in memory. */
+export function failoverLoss(
+  failover: VolumeFailover,
+): Pick<FailoverJson, 'MaxLossSeconds' | 'Lossless' | 'MemoryStores'> {
+  const { maxLossMs, isLossless, memoryStores } = failover
+  const delayMs = memoryStores.length > 0 ? failover.memoryDelayMs : 0
+  return {
+    MaxLossSeconds: maxLossMs === null || delayMs === null ? null : (maxLossMs + delayMs) / 1000,
+    ...(isLossless && { Lossless: true }),
+    ...(memoryStores.length > 0 && { MemoryStores: memoryStores }),
+  }
+}
+
 /** Follows "volume NAME". */
 export function failoverText(failover: VolumeFailover): string {
-  const { fromHostname, toHostname, maxLossMs, isAutomatic, isLossless } = failover
-  const lost =
-    maxLossMs === null ? "the writes after the standby's last snapshot" : `up to ${secondsText(maxLossMs)} of writes`
-  const loss = isLossless
-    ? `no write that was acknowledged through a domain was lost, but ${maxLossMs === null ? 'other writes' : `up to ${secondsText(maxLossMs)} of other writes`} may be missing`
-    : `${lost} were lost`
-  return `has failed over ${isAutomatic ? 'automatically ' : ''}from ${fromHostname} to ${toHostname}: ${loss}`
+  const { fromHostname, toHostname, isAutomatic } = failover
+  return `has failed over ${isAutomatic ? 'automatically ' : ''}from ${fromHostname} to ${toHostname}: ${pastLossText(failoverLoss(failover))}`
 }

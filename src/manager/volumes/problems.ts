@@ -17,6 +17,7 @@ import {
   mountLabels,
   newerCopyNode,
   nodesWithLaterCopy,
+  renewsWithoutDaemon,
   runsWithoutDaemon,
   type Unavailability,
   unavailability,
@@ -79,10 +80,16 @@ function pendingFailover(view: ReadView, volume: Volume): Unavailability | null 
   if (!standby || isLostNode(standby) || !isLostNode(view.get('node', volume.home))) return null
   const home = volume.homeHostname
   const cause = failoverObstacle(volume)
-  const repair = runsWithoutDaemon(view, volume)
-    ? `start shoald on ${home}, and leave the host on, since only it has the latest writes`
-    : `bring ${home} back`
+  const repair =
+    renewsWithoutDaemon(view, volume) || runsWithoutDaemon(view, volume)
+      ? `start shoald on ${home}, and leave the host on, since only it has the latest writes`
+      : `bring ${home} back`
   if (cause) return { cause, ...remedy(repair, failoverStep('or use its standby with', volumeName(volume))) }
+  if (renewsWithoutDaemon(view, volume))
+    return {
+      cause: `is on ${home}, which still runs its tasks, but whose shoald does not answer`,
+      ...remedy(repair),
+    }
   const waitMs = failoverAfterMs(volume.spec?.annotations?.labels)
   return {
     cause: `is on ${home}, which is down; it fails over to ${hostnameOf(standby)} ${waitMs ? secondsText(waitMs) : 'a minute'} after ${home} last answered, which can lose the last writes`,

@@ -4,6 +4,7 @@ import { LEASE_MS } from '../../common/rules/volume-failover.js'
 import {
   CLOCK_MARGIN_MS,
   LASTING_MS,
+  LASTING_WAIVER_MS,
   RETRY_PAUSE_FACTOR,
   SILENCE_MS,
   SILENT_GATEWAY_MS,
@@ -32,6 +33,7 @@ export class BarrierLedger {
   /** The number of waivers, and the duration of those that have ended, since the last long pause. */
   #waivers = 0
   #waivedForMs = 0
+  #lastWaiverMs = 0
 
   /** `id` is unique, so that the stamps of another ledger do not count. */
   constructor(
@@ -71,7 +73,8 @@ export class BarrierLedger {
       this.#waiver = { ...this.#waiver, retryMs: nowMs + Math.min(WAIVER_MS.max, RETRY_PAUSE_FACTOR * durationMs) }
       return
     }
-    this.#waivedForMs += nowMs - this.#waiver.beganMs
+    this.#lastWaiverMs = nowMs - this.#waiver.beganMs
+    this.#waivedForMs += this.#lastWaiverMs
     this.#waivedMs = nowMs
     this.#waiver = null
   }
@@ -99,7 +102,8 @@ export class BarrierLedger {
     return BarrierReport.create({
       isReady: !this.isWaived && isHeard && this.#isComplete(snapshotMs),
       isWaived: this.isWaived,
-      isWaiverLasting: isRecent && this.#waivedForMs + nowMs - (this.#waiver?.beganMs ?? nowMs) >= LASTING_MS,
+      isWaiverLasting: isRecent && this.#waivedForMs + nowMs - (this.#waiver?.beganMs ?? nowMs) >= LASTING_WAIVER_MS,
+      lastWaiverMs: Math.round(this.#lastWaiverMs),
       silentGatewayIds: silentFor(SILENT_GATEWAY_MS),
       isSilenceLasting: silentFor(LASTING_MS).length > 0,
     })

@@ -27,7 +27,9 @@ export const WAIVER_MS = { min: 5_000, max: 60_000 } as const
 export const RETRY_PAUSE_FACTOR = 4
 /** Waivers count as one problem until there has been none for this long. */
 export const WAIVER_RESET_MS = 10 * 60_000
-/** Waivers are a problem once they have lasted this long together. So is a gateway that is silent for this long. */
+/** Waivers are a problem once they add up to this. One large upload causes less. */
+export const LASTING_WAIVER_MS = 5 * 60_000
+/** A gateway that is silent for this long is a problem. */
 export const LASTING_MS = 60_000
 /** A standby reports a gateway that it has not heard for this long. */
 export const SILENT_GATEWAY_MS = 5_000

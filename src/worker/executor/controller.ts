@@ -10,6 +10,7 @@ import {
   PortProtocol,
   PortRequirement,
   PublishMode,
+  type StoreSettings,
   type Task,
   TaskReadiness,
   TaskState,
@@ -502,6 +503,10 @@ export class ContainerController implements TaskController {
     const wasSeen = requirement === PortRequirement.PORTS_ANY || requirement === PortRequirement.PORTS_PREFERRED
     if (isUncertain && !wasSeen) return { ports: null, hasHealthCheck }
     return { ports: isUp(c) ? reachablePorts(await readSockets(c.state.pid)) : [], hasHealthCheck }
+  }
+
+  async storeSettings(): Promise<StoreSettings[] | null> {
+    return this.engine.containers.storeSettings(this.#requireContainer().id)
   }
 
   async request(request: DomainCheckJson, signal: AbortSignal): Promise<number | null> {

@@ -62,6 +62,10 @@ export function decideClaim(volume: Volume, status: LeaseStatus, snapshotAgeMs: 
   return { isAllowed: refusal === '', lossMs, refusal }
 }
 
+/** Whether the home of an armed volume renews its lease. */
+export const isRenewed = (volume: Volume, status: LeaseStatus): boolean =>
+  volume.isArmed && isGrantOf(volume.failoverEpoch, status) && status.sinceGrantMs <= RENEWAL_GAP_MS_MAX
+
 /** Whether the home still renews its lease, a lease's length after its next snapshot was due. */
 export function isRenewedWithoutSnapshots(volume: Volume, status: LeaseStatus, snapshotAgeMs: number | null): boolean {
   if (!volume.isArmed || snapshotAgeMs === null || status.sinceGrantMs > RENEWAL_GAP_MS_MAX) return false

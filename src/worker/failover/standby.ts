@@ -6,7 +6,14 @@ import type { BarrierServer } from '../barriers/index.js'
 import type { VolumeState } from '../volumes/volume-state.js'
 import type { GrantRecord, LeaseStatus, RecordStore } from './contract.js'
 import { Records } from './records.js'
-import { type ClaimDecision, decideClaim, isRenewedWithoutSnapshots, mayRecordClaim, mayRemoveGrant } from './rules.js'
+import {
+  type ClaimDecision,
+  decideClaim,
+  isRenewed,
+  isRenewedWithoutSnapshots,
+  mayRecordClaim,
+  mayRemoveGrant,
+} from './rules.js'
 
 export interface StandbyModules {
   readonly logger: Logger
@@ -63,7 +70,11 @@ export class StandbyLeases {
     const decision = this.#stable(grant, decideClaim(volume, status, snapshotAgeMs))
     if (claimedEpoch < epoch && mayRecordClaim(volume, decision)) this.records.save({ ...grant, claimedEpoch: epoch })
     if (!decision.isAllowed && !decision.refusal)
-      return { ...report, isRenewedWithoutSnapshots: isRenewedWithoutSnapshots(volume, status, snapshotAgeMs) }
+      return {
+        ...report,
+        isRenewed: isRenewed(volume, status),
+        isRenewedWithoutSnapshots: isRenewedWithoutSnapshots(volume, status, snapshotAgeMs),
+      }
     const failure = this.records.errorOf(volumeId)
     return {
       ...report,

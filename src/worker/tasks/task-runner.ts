@@ -28,6 +28,7 @@ import {
 import { isSameListening, listeningOf, watchPorts } from './port-watch.js'
 import { isSameStartup, StartupWatch } from './startup-watch.js'
 import { nextStep, type StatusChange, withState } from './state-machine.js'
+import { isSameStores, watchStores } from './store-watch.js'
 
 /** What a runner needs of the set of tasks. */
 export interface RunnerModules {
@@ -141,6 +142,7 @@ export class TaskRunner {
       reported.readiness !== stored.readiness ||
       reported.firstHealthCheck !== stored.firstHealthCheck ||
       !isSameStartup(reported.startup, stored.startup) ||
+      !isSameStores(reported.stores, stored.stores) ||
       (stored.listening !== null && !isSameListening(reported.listening, stored.listening))
     if (reported.state > stored.state || (reported.state === TaskState.TASK_RUNNING && isHealthOutdated))
       this.modules.onStatus(this.#task.id, reported)
@@ -289,6 +291,14 @@ export class TaskRunner {
     this.#startupWatch()
       .run(onStartup, ended.signal)
       .catch(() => {}) // The same.
+    if (controller.storeSettings)
+      watchStores({
+        clock: this.modules.clock,
+        signal: ended.signal,
+        reported: () => this.#task.status?.stores ?? [],
+        read: () => controller.storeSettings!(),
+        onChange: (stores) => this.#reportHealth({ stores }),
+      }).catch(() => {}) // The same.
     try {
       return await controller.wait(signal, this.#setReadiness)
     } finally {
@@ -370,7 +380,9 @@ export class TaskRunner {
    * determined again after a restart.
    */
   #reportHealth(
-    change: Partial<Pick<TaskStatus, 'isStable' | 'readiness' | 'err' | 'listening' | 'startup' | 'firstHealthCheck'>>,
+    change: Partial<
+      Pick<TaskStatus, 'isStable' | 'readiness' | 'err' | 'listening' | 'startup' | 'firstHealthCheck' | 'stores'>
+    >,
   ): void {
     const { logger, save } = this.modules
     this.#task = { ...this.#task, status: { ...this.#task.status!, ...change } }

@@ -38,6 +38,7 @@ function gated(controller: TaskController, task: Task, volumes: VolumeAgent): Re
     wait: (signal, onReadiness) => controller.wait(signal, onReadiness),
     listeningPorts: async () => (await controller.listeningPorts?.()) ?? null,
     observe: async () => (await controller.observe?.()) ?? { ports: null, hasHealthCheck: false },
+    storeSettings: async () => (await controller.storeSettings?.()) ?? null,
     request: async (request, signal) => (await controller.request?.(request, signal)) ?? null,
     drain: async (signal) => controller.drain?.(signal),
     shutdown: () => controller.shutdown(),

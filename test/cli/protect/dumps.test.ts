@@ -124,21 +124,6 @@ volumes: { db: { labels: { shoal.group: data } }, other: { labels: { shoal.group
   t.deepEqual([defaults(true), defaults(false)], [['built', 'db', 'moved'], []])
 })
 
-test('a Redis has a warning if its data is saved only by the default rules', (t) => {
-  for (const [keys, isNamed] of [
-    ['image: redis:7', true],
-    ['image: valkey/valkey, command: --requirepass a --appendonly no', true],
-    ['image: redis, command: [--appendonly, "yes"]', false],
-    ['image: redis, command: redis-server --save 60 1', false],
-    ['image: redis, command: /etc/redis.conf', false],
-  ] as const)
-    t.is(
-      /once an hour/.test(changes(withService(`${keys}, volumes: ['db:/data']`), []).standbyWarnings.join()),
-      isNamed,
-      keys,
-    )
-})
-
 test('the latest dump is chosen, unless it has shrunk or is damaged', (t) => {
   const choose = (statuses: (DumpJson['Status'] | null)[], { id = undefined as string | undefined, day = 0 } = {}) => {
     const all = statuses.map(

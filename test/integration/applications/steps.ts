@@ -201,17 +201,20 @@ async function deployBrokenReleases(installation: Installation, step: StepContex
   if ((await tasks()) !== before) step.failures.push("production's tasks were replaced")
 }
 
-/** Cuts the power of the host with the data. The outcome has to be within the forecast, which promises no loss. */
+/** Cuts the power of the host with the data. The outcome has to be within the forecast, which promises no loss or names the stores that can have one. */
 async function failOver({ application, lab, checkout, workload }: Installation, step: StepContext): Promise<void> {
-  const { hostname, downtimeSeconds } = await until('the forecast promises a lossless failover', 120, async () => {
+  const { hostname, downtimeSeconds, loss } = await until('the forecast promises a failover', 120, async () => {
     const { Failures } = JSON.parse((await checkout.run(['node', 'what-if', '--json'])).stdout) as Forecast
     for (const { Nodes, Stacks } of Failures) {
-      const { Outcome, DowntimeSeconds, Lossless } = Stacks.find(({ Name }) => Name === application.name) ?? {}
-      if (Outcome === 'returns' && Lossless) return { hostname: Nodes[0]!.Hostname, downtimeSeconds: DowntimeSeconds! }
+      const { Outcome, DowntimeSeconds, Lossless, MemoryStores } =
+        Stacks.find(({ Name }) => Name === application.name) ?? {}
+      const loss = Lossless ? 'without a loss' : MemoryStores && `with a loss in ${MemoryStores.join(', ')}`
+      if (Outcome === 'returns' && loss)
+        return { hostname: Nodes[0]!.Hostname, downtimeSeconds: DowntimeSeconds!, loss }
     }
     return null
   })
-  step.notes.push(`forecast for ${hostname}: back after ${downtimeSeconds} s, without a loss`)
+  step.notes.push(`forecast for ${hostname}: back after ${downtimeSeconds} s, ${loss}`)
   const home = lab.host(hostname)
   checkout.host = lab.host(ADDED_HOSTS.find((name) => name !== hostname)!)
   await lab.kill(home)

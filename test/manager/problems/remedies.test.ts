@@ -480,6 +480,7 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   failover_not_lossless: all(
     lease({ gatewayIds: ['m1'] }),
     s.volume('db', { isArmed: true }),
+    s.labelled('db', { ...s.STANDBY, 'shoal.failover.max-loss': '2m', 'shoal.failover.lossless': 'true' }),
     reports('w2', {
       volumeGrants: [
         proto.GrantReport.create({ volumeId: 'db', barriers: proto.BarrierReport.create({ isWaiverLasting: true }) }),

@@ -1,7 +1,8 @@
 // The table "Failures" of docs/internals/barriers.md.
 import test, { type ExecutionContext } from 'ava'
 import { MoveVolumeRequest } from '#proto'
-import { losslessObstacle } from '../../../src/manager/failover/barriers.js'
+import { losslessObstacle } from '../../../src/manager/failover/expected-loss.js'
+import { commitOccurrences } from '../../../src/manager/timeline/commit-occurrences.js'
 import { Snapshots } from './model/snapshots.js'
 import { simulate } from './run.js'
 import type { Simulation } from './simulation.js'
@@ -106,17 +107,33 @@ scenario('a gateway that reaches neither node after an arming fails no write', a
   t.regex(problems(sim)[0]!.cause, /does not hear the gateway on m1, m2 and m3/)
 })
 
-scenario('a waiver that lasts is a problem with its cause, and one that comes and goes stays one', async (t, sim) => {
+scenario('a waiver is in the timeline, and a problem with its cause once waivers add up', async (t, sim) => {
   const { usage } = sim.state(Snapshots)
+  const entries: string[] = []
+  sim.onCommit((commit) => entries.push(...commitOccurrences(commit, sim.view(), 0).map(({ message }) => message)))
+  const obstacle = (): string => losslessObstacle(sim.view(), carts(sim))!
   usage.set(CARTS, 92)
-  const requests = await during(sim, () => sim.clock.sleep(70_000))
+  const requests = await during(sim, () => sim.clock.sleep(130_000))
   t.true(requests.every(({ isAcknowledged, waitedMs }) => isAcknowledged && waitedMs! <= 5000))
-  t.regex(problems(sim)[0]!.cause, /too slow for writes to wait for it: the volume is too full/)
-  t.regex(losslessObstacle(sim.view(), carts(sim))!, /^writes do not wait/)
+  t.regex(obstacle(), /^writes do not wait/)
+  t.deepEqual(problems(sim), [])
   usage.delete(CARTS)
   await untilLossless(sim)
-  await sim.clock.sleep(60_000)
-  t.is(problems(sim).length, 1)
+  t.deepEqual(problems(sim), [])
+  t.regex(
+    entries.join('\n'),
+    /writes do not wait for its standby on m\d.*writes wait for its standby on m\d again, after \dm/s,
+  )
+
+  usage.set(CARTS, 92)
+  await sim.until('the waivers add up', () => problems(sim).length > 0, 200_000)
+  t.regex(problems(sim)[0]!.cause, /writes do not wait for its standby: the volume is too full/)
+  usage.delete(CARTS)
+  await sim.clock.sleep(120_000)
+  t.regex(obstacle(), /has recently been too slow/)
+  t.true(problems(sim)[0]!.cause.endsWith(obstacle()))
+  await sim.until('the problem ends', () => problems(sim).length === 0, 600_000)
+  t.is(obstacle(), '')
 })
 
 for (const [name, fault] of Object.entries(BARRIER_FAULTS))

@@ -178,7 +178,7 @@ scenario('a stale standby takes over only by command', async (t, sim) => {
   const { home, standby } = pairOf(sim)
   void home.killDaemon(600_000)
   await sim.clock.sleep(70_000)
-  t.regex(causeOf(sim, 'tasks_missing'), /is down, so the state of its task is unknown/)
+  t.regex(causeOf(sim, 'tasks_missing'), /still runs its task, but shoald there does not answer/)
   const serviceIds = [sim.view().byName('service', CARTS)!.id]
   const { statuses } = await sim.call(({ control }) => control.serviceStatuses({ serviceIds, condition: null }))
   t.like(statuses[0], { runningTasks: 0, desiredTasks: 1 })

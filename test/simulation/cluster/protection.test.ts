@@ -2,6 +2,7 @@
 import test, { type ExecutionContext } from 'ava'
 import { AlertFormat, AlertReceiver, FormerCopyReason, MoveVolumeRequest, NodeAvailability, NodeRole } from '#proto'
 import { protectionJson } from '../../../src/api/convert/volume-protection.js'
+import { isOutage } from '../../../src/common/rules/incidents.js'
 import { listProtection } from '../../../src/manager/index.js'
 import { millis } from '../../../src/manager/objects/index.js'
 import { formerHome } from '../../../src/manager/volume-model/former-copies.js'
@@ -92,6 +93,20 @@ scenario('the standby, its fitness for the tasks and the quorum each count', asy
   }
   await updateNode(sim, standby, { availability: NodeAvailability.PAUSE })
   await becomes(sim, /^manual: its tasks could not run on m\d/, 1000)
+})
+
+scenario('a service is not called down because its daemon is, but when its host is', async (t, sim) => {
+  const { home } = pairOf(sim)
+  const isCalledDown = (): boolean => sim.problems().some((p) => p.subject.name === CARTS && isOutage(p))
+  void home.killDaemon(600_000)
+  for (let seconds = 0; seconds < 70; seconds++) {
+    await sim.clock.sleep(1000)
+    t.false(isCalledDown(), `after ${seconds} s`)
+    t.notRegex(sim.problems().find(({ kind }) => kind === 'volume_unavailable')?.cause ?? '', /which is down/)
+  }
+  t.regex(sim.problems().find(({ kind }) => kind === 'tasks_missing')!.cause, /still runs its task/)
+  void home.powerOff(600_000)
+  await sim.until('the service is down', isCalledDown, 12_000)
 })
 
 scenario('a home that is down, but renews its lease, needs an operator', async (t, sim) => {

@@ -23,3 +23,17 @@ test('each further waiver lasts twice as long, but slow snapshots delay only the
   ledger.waive(170_000)
   t.is(pauseMs(ledger, 170_000), 10_000)
 })
+
+test('waivers last once they add up to five minutes, until there has been none for ten', (t) => {
+  const ledger = new BarrierLedger('id', [], 0)
+  const lastsAt = (seconds: number): boolean => ledger.report(0, seconds * 1000).isWaiverLasting
+  for (const beganS of [0, 400]) {
+    ledger.waive(beganS * 1000)
+    ledger.snapshotStored((beganS + 119) * 1000, (beganS + 120) * 1000)
+    t.like(ledger.report(0, (beganS + 120) * 1000), { isWaiverLasting: false, lastWaiverMs: 120_000 })
+  }
+  ledger.waive(800_000)
+  t.deepEqual([859, 860].map(lastsAt), [false, true])
+  ledger.snapshotStored(899_000, 900_000)
+  t.deepEqual([1500, 1501].map(lastsAt), [true, false])
+})

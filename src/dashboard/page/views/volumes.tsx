@@ -1,10 +1,11 @@
 import type { VNode } from 'preact'
 import type { ClusterVolumeJson } from '../../../common/api/cluster-volume.js'
+import { pastLossText } from '../../../common/api/loss.js'
 import { otherCopies } from '../../../common/api/other-copies.js'
 import type { FileSystemJson } from '../../../common/api/volume.js'
 import { goDuration } from '../../../common/duration.js'
 import { isAutomatic, type ProtectionCondition } from '../../../common/rules/volume-protection.js'
-import type { FailoverJson, StandbyState } from '../../../common/rules/volume-standby.js'
+import type { StandbyState } from '../../../common/rules/volume-standby.js'
 import { Empty, Page, Result } from '../components/layout.js'
 import { Table } from '../components/table.js'
 import { Badge, Link, Meter, None, ServiceLinks, Time } from '../components/values.js'
@@ -143,20 +144,13 @@ const statusCell = ({ Status, Move, LastMove, LastFailover, Home }: ClusterVolum
     {!Move && LastMove?.Error && <span class="detail muted">The last move failed: {LastMove.Error}</span>}
     {LastFailover && (
       <span class="detail muted">
-        Failed over from <bdi>{LastFailover.From}</bdi> <Time at={LastFailover.Time} />: {lossText(LastFailover)}
+        Failed over from <bdi>{LastFailover.From}</bdi> <Time at={LastFailover.Time} />: {pastLossText(LastFailover)}
       </span>
     )}
   </>
 )
 
 const secondsText = (seconds: number): string => goDuration(Math.ceil(seconds) * 1e9)
-
-const lossText = ({ MaxLossSeconds, Lossless }: FailoverJson): string =>
-  Lossless
-    ? 'no write that was acknowledged through a domain was lost'
-    : MaxLossSeconds === null
-      ? 'no bound on the loss is known'
-      : `at most ${secondsText(MaxLossSeconds)} of writes were lost`
 
 function standbyCell({ Standby, Protection }: ClusterVolumeJson): VNode {
   if (!Standby) return <None />

@@ -3,7 +3,7 @@ import { DeploymentPhase, ImageQuery, type Node, NodeState, PhaseState, Protecti
 import { failoverMaxLossMs, runInSlices, standbyIntervalMs } from '../../../common/index.js'
 import { digestIn } from '../../../common/rules/backup-images.js'
 import { imagesOfTask } from '../../../common/rules/task-images.js'
-import { CATCHING_UP, losslessObstacle } from '../../failover/barriers.js'
+import { expectedLoss } from '../../failover/expected-loss.js'
 import { BUSY_NODE_TIMEOUT_MS } from '../../images/options.js'
 import { planSpareImages } from '../../images/spare-plan.js'
 import { clusterMs, hostnameOf, isLostNode, phaseNamed } from '../../objects/index.js'
@@ -54,7 +54,7 @@ export function advanceStandby({ tx, deployment }: PhaseContext): PhaseStep {
     }
     if (state === ProtectionState.PROTECTION_PROTECTED) {
       // The forecast that follows the deploy says whether a failover is lossless.
-      if (waitedMs < OBSTACLE_TIMEOUT_MS && losslessObstacle(tx, volume) === CATCHING_UP) return waiting
+      if (waitedMs < OBSTACLE_TIMEOUT_MS && expectedLoss(tx, volume).obstacles[0]?.type === 'catchingUp') return waiting
       continue
     }
     if (state === ProtectionState.PROTECTION_MANUAL && !failoverMaxLossMs(labels)) continue

@@ -1,7 +1,7 @@
 // Decides which services keep running in a cutover, and which start only when the stack opens (docs/internals/rehearsals.md, "Tasks"). Pure.
 import { type DeploymentStep, MountType, type Rehearsal, type ServiceSpec, StepAction } from '#proto'
 import { isCacheOrQueue, isSqlDatabase, REDIS, storeOfImage } from '../../../common/rules/data-stores.js'
-import { relaxesCommits } from '../../../common/rules/unprotected-writes.js'
+import { relaxesCommits } from '../../../common/rules/store-settings.js'
 import {
   isReachable,
   isStopped,

@@ -3,7 +3,7 @@ import test from 'ava'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
 import { publishImages } from './containers.js'
-import { composeFile } from './project.js'
+import { composeFile, REPOSITORY } from './project.js'
 
 test.serial('a domain and a standby make the failover lossless, and --no-lossless restarts no task', (t) =>
   simulate({ hosts: ['m1', 'm2', 'm3'] }, async (sim) => {
@@ -35,28 +35,75 @@ test.serial('a domain and a standby make the failover lossless, and --no-lossles
   }),
 )
 
-test.serial('with synchronous_commit=off, neither the forecast nor the failover is called lossless', (t) =>
+const STORES = {
+  'synchronous_commit=off': {
+    command: ['postgres', '-c', 'synchronous_commit=off'],
+    cause: 'has synchronous_commit=off',
+    forecast: 'up to 2m30s of writes are lost, since shop_db keeps writes in memory',
+    alert: /up to (\d+s|1m\d+s) of writes were lost, since shop_db kept writes in memory/,
+  },
+  'the defaults of Redis': {
+    command: ['redis-server'],
+    cause: 'has no append-only file',
+    forecast: 'up to 1h3m0s of writes are lost, since shop_db keeps writes in memory',
+    alert: /up to 1h1m\d+s of writes were lost, since shop_db kept writes in memory/,
+  },
+  'a Redis that may never save': {
+    command: ['redis-server', '--save', '60', '1000'],
+    cause: 'has no append-only file',
+    forecast: 'up to 2m0s of writes are lost, and all that shop_db keeps only in memory',
+    alert: /last snapshot were lost, and all that shop_db kept only in memory/,
+  },
+}
+
+for (const [name, { command, cause, forecast, alert }] of Object.entries(STORES))
+  test.serial(`with ${name}, no command calls the failover lossless, and the bound includes the store`, (t) =>
+    simulate({ hosts: ['m1', 'm2', 'm3'] }, async (sim) => {
+      publishImages(sim)
+      const services = { db: { mounts: ['db:/data'], more: { command } }, web: { port: 3000 } }
+      const shop = new Checkout(sim, 'shop', { 'compose.yaml': composeFile({ name: 'shop', services }) })
+      await shop.succeed('gateway enable')
+      const summary = await shop.succeed(
+        'protect --domain web=shop.internal:3000 --size 1G --standby --failover-after 20s',
+      )
+      t.regex(summary, new RegExp(`the last writes to db, which ${cause}`))
+      t.regex(await shop.succeed('deploy'), new RegExp(`stack shop returns after .*${forecast}`))
+      t.regex(await shop.succeed('node what-if'), new RegExp(forecast))
+      t.regex(await shop.succeed('volume ls --cluster'), /not lossless/)
+      t.regex((await shop.run('check')).stdout, new RegExp(`shop_db ${cause}.*for shop_db, (remove|add)`, 's'))
+
+      const volume = () => sim.view().byName('volume', 'shop_data.group')!
+      await sim.clock.sleep(5000)
+      await sim.host(volume().home)!.powerOff(40_000)
+      t.like(volume().lastFailover, { isAutomatic: true, isLossless: false })
+      t.regex(sim.problems().find(({ kind }) => kind === 'volume_failed_over')!.cause, alert)
+    }),
+  )
+
+test.serial('the responses of a stack wait while it shares a network with the data', (t) =>
   simulate({ hosts: ['m1', 'm2', 'm3'] }, async (sim) => {
     publishImages(sim)
-    const db = { mounts: ['db:/data'], more: { command: ['postgres', '-c', 'synchronous_commit=off'] } }
-    const services = { db, web: { port: 3000 } }
+    const command = ['redis-server', '--appendonly', 'yes', '--appendfsync', 'always']
+    const services = { db: { mounts: ['db:/data'], more: { command } } }
     const shop = new Checkout(sim, 'shop', { 'compose.yaml': composeFile({ name: 'shop', services }) })
     await shop.succeed('gateway enable')
-    const summary = await shop.succeed(
-      'protect --domain web=shop.internal:3000 --size 1G --standby --failover-after 20s',
+    await shop.succeed('protect --size 1G --standby')
+    await shop.succeed('deploy')
+    await shop.succeed(
+      `service create --detach --name site --label shoal.domain=site.internal:80 ${REPOSITORY}:1 sleep 1d`,
     )
-    t.regex(summary, /the last commits of db, which has synchronous_commit=off/)
-    t.regex(await shop.succeed('deploy'), /stack shop returns after .*writes are lost/)
-    t.regex(await shop.succeed('volume ls --cluster'), /not lossless/)
-    t.regex((await shop.run('check')).stdout, /shop_db has synchronous_commit=off.*remove that setting/s)
-
-    const volume = () =>
-      sim
-        .view()
-        .list('volume')
-        .find(({ standby, lastFailover }) => standby || lastFailover)!
-    await sim.clock.sleep(5000)
-    await sim.hosts.find(({ nodeId }) => nodeId === volume().home)!.powerOff(40_000)
-    t.like(volume().lastFailover, { isAutomatic: true, isLossless: false })
+    const waits = (): boolean[] =>
+      sim.hosts.map(({ proxy }) =>
+        proxy.targets.some((v) => v.isArmed && v.serviceIds.includes(sim.service('site')!.id)),
+      )
+    for (const [flag, isShared] of [
+      ['add', true],
+      ['rm', false],
+    ] as const) {
+      await shop.succeed(`service update --detach --network-${flag} shop_default site`)
+      await sim.clock.sleep(60_000)
+      t.deepEqual(waits(), [isShared, isShared, isShared])
+      t.regex(await shop.succeed('volume ls --cluster'), isShared ? /armed, lossless/ : /not lossless/)
+    }
   }),
 )

@@ -1,7 +1,7 @@
 // Clients that write to the volume of the failover workload through each gateway, with write barriers.
 import type { Volume } from '#proto'
 import { intBetween } from '../../../../src/common/index.js'
-import { losslessObstacle } from '../../../../src/manager/failover/barriers.js'
+import { losslessObstacle } from '../../../../src/manager/failover/expected-loss.js'
 import { equal } from '../../../../src/manager/objects/index.js'
 import { SNAPSHOT_BURST } from '../../../../src/worker/barriers/options.js'
 import { annotations, updateService } from '../commands.js'
