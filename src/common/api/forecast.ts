@@ -1,6 +1,6 @@
 // The response of `GET /shoal/forecast` (docs/reference/forecast.md). The dashboard's page imports this too.
 import { goDuration } from '../duration.js'
-import { type LossJson, memoryText } from './loss.js'
+import { type LossJson, memoryText } from '../rules/loss-text.js'
 
 /** From the best to the worst. `not serving` is the state before the failure. */
 export const OUTCOMES = ['keeps serving', 'returns', 'not serving', 'needs an operator'] as const

@@ -1,4 +1,4 @@
-import type { LossJson } from '../api/loss.js'
+import type { LossJson } from './loss-text.js'
 import { goDuration, parseNonNegativeDuration } from '../duration.js'
 import { invalid } from '../errors.js'
 import { printable } from '../printable.js'

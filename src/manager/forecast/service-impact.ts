@@ -8,7 +8,7 @@ import {
   type ServiceForecast,
   survives,
 } from '../../common/api/forecast.js'
-import type { LossJson } from '../../common/api/loss.js'
+import type { LossJson } from '../../common/rules/loss-text.js'
 import { failoverMaxLossMs, type Steps } from '../../common/index.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { expectedLoss } from '../failover/expected-loss.js'

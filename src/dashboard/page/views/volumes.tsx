@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import type { ClusterVolumeJson } from '../../../common/api/cluster-volume.js'
-import { pastLossText } from '../../../common/api/loss.js'
+import { pastLossText } from '../../../common/rules/loss-text.js'
 import { otherCopies } from '../../../common/api/other-copies.js'
 import type { FileSystemJson } from '../../../common/api/volume.js'
 import { goDuration } from '../../../common/duration.js'
