@@ -8,9 +8,9 @@ import {
   type ServiceForecast,
   survives,
 } from '../../common/api/forecast.js'
-import type { LossJson } from '../../common/rules/loss-text.js'
 import { failoverMaxLossMs, type Steps } from '../../common/index.js'
 import { isOfProject } from '../../common/rules/listening.js'
+import type { LossJson } from '../../common/rules/loss-text.js'
 import { expectedLoss } from '../failover/expected-loss.js'
 import { commitObstacle } from '../failover/quorum.js'
 import {

@@ -1,7 +1,7 @@
 // What the store says about a volume's standby. Pure.
 import type { StandbyStatus, Volume, VolumeFailover } from '#proto'
-import { pastLossText } from '../../common/rules/loss-text.js'
 import { type StandbyState, standbyIntervalMs } from '../../common/index.js'
+import { pastLossText } from '../../common/rules/loss-text.js'
 import type { FailoverJson } from '../../common/rules/volume-standby.js'
 import { isLostNode } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
