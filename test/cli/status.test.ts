@@ -167,6 +167,16 @@ test('the command that an incident waits for comes before the tables', (t) => {
   )
 })
 
+test('a service whose tasks serve without their daemon is not shown as down', (t) => {
+  const Problems = [
+    problem('tasks_missing', 'service', 'web', { Severity: 'warning' }),
+    problem('tasks_missing', 'service', 'db', { Severity: 'critical' }),
+  ]
+  const text = statusText(report({ Services: [service('web', 0, 1), service('db', 0, 1)], Problems }))
+  t.regex(text, /\nweb +0\/1 +running without its daemon\n/)
+  t.regex(text, /\ndb +0\/1 +down\n/)
+})
+
 test('the tasks of a node that is down do not count as running', (t) => {
   const status = report({ Nodes: [node('w1'), node('w2', 'down')], RunningTasks: { 'w1-id': 2, 'w2-id': 4 } })
   t.regex(statusText(status), /, 2 running tasks\n/)

@@ -194,6 +194,9 @@ function serviceState(service: ServiceState, problems: readonly ReportedProblem[
   if (problems.some((p) => p.Kind === 'crash_loop')) return 'crash loop'
   const { RunningTasks = 0, DesiredTasks = 0, CompletedTasks = 0 } = ServiceStatus ?? {}
   if (CompletedTasks > 0 && CompletedTasks >= DesiredTasks) return 'complete'
+  // The problem is critical unless tasks serve that are not counted, since the daemon of their host does not answer.
+  if (RunningTasks === 0 && problems.some((p) => p.Kind === 'tasks_missing' && p.Severity === 'warning'))
+    return 'running without its daemon'
   if (RunningTasks + CompletedTasks < DesiredTasks) return RunningTasks === 0 ? 'down' : 'degraded'
   return UpdateStatus?.State === 'rollback_completed' ? 'rolled back' : ''
 }
