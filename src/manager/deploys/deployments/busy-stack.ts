@@ -6,7 +6,7 @@ import { closingDeployment, runsOnce } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import type { ProjectPlan } from '../projects/plan.js'
 import { projectRecord } from '../projects/record.js'
-import { blockedUndoText, isUndoBlocked } from '../rehearsals/cutover-restore.js'
+import { blockedUndoText, cancelRemedy, isUndoBlocked } from '../rehearsals/cutover-restore.js'
 import { deploymentText } from '../stacks/deployer-text.js'
 import { jobsText, runningJobs, stopsJob } from '../stacks/running-jobs.js'
 
@@ -30,7 +30,7 @@ export function requireNotClosed(view: ReadView, request: DeployRequest): void {
     STACK_BUSY,
     isUndoBlocked(view, closing)
       ? blockedUndoText(stack)
-      : `stack ${stack} is closed while ${deploymentText(view, closing)} updates it and its data. To follow that: shoal stack wait ${stack}`,
+      : `stack ${stack} is closed while ${deploymentText(view, closing)} updates it and its data: follow it with \`shoal stack wait ${stack}\`, or ${cancelRemedy(closing)}`,
   )
 }
 

@@ -44,6 +44,15 @@ export function isUndoBlocked(view: ReadView, deployment: Deployment): boolean {
   return cutover.restoreError !== '' || unrestoredVolumes(view, deployment).some((volume) => isUnknown(index, volume))
 }
 
+/** Says how to cancel a deployment that has closed its stack. */
+export function cancelRemedy(closing: Deployment): string {
+  const { stack } = closing
+  if (!needsCompletion(closing)) return `cancel it with \`shoal stack cancel ${stack}\``
+  return isRestorable(closing) && !activeCutover(closing)!.isRepeated
+    ? `undo it with \`shoal stack cancel ${stack}\``
+    : `end its waits with \`shoal stack cancel --force ${stack}\``
+}
+
 export const blockedUndoText = (stack: string): string =>
   `stack ${stack} is closed until the data of a failed deploy is restored: see \`shoal status\`, or start the earlier revision on what that deploy has left with \`shoal stack rollback --keep-data ${stack}\``
 
@@ -52,13 +61,9 @@ export function requireNoCutover(view: ReadView, stack: string): void {
   const closing = closingDeployment(view, stack)
   if (!closing || !needsCompletion(closing)) return
   if (isUndoBlocked(view, closing)) throw conflict('cutoverInProgress', blockedUndoText(stack))
-  const cancel =
-    isRestorable(closing) && !activeCutover(closing)!.isRepeated
-      ? `undo it with \`shoal stack cancel ${stack}\``
-      : `end its waits with \`shoal stack cancel --force ${stack}\``
   throw conflict(
     'cutoverInProgress',
-    `a rehearsed deploy is updating stack ${stack} and its data: wait for it with \`shoal stack wait ${stack}\`, or ${cancel}`,
+    `a rehearsed deploy is updating stack ${stack} and its data: wait for it with \`shoal stack wait ${stack}\`, or ${cancelRemedy(closing)}`,
   )
 }
 

@@ -194,7 +194,9 @@ testTeam(
     t.regex(await outputOf(team.deploy('bob', '2slow')), /would stop job shop_migrate\. To stop it/)
 
     // The job's step waits for the database, which starts slowly.
-    sim.programs.unshift(({ service }) => (service === 'shop_db' ? { startMs: 20_000, hasHealthCheck: true } : undefined))
+    sim.programs.unshift(({ service }) =>
+      service === 'shop_db' ? { startMs: 20_000, hasHealthCheck: true } : undefined,
+    )
     team.services = withDatabase('c')
     const deploy = team.deploy('bob', '3')
     await sim.until('the deploy has begun', () => Boolean(runningDeployment(sim.view(), 'shop')), MINUTE_MS)

@@ -80,7 +80,7 @@ testOn(
     const deploy = shop.start('deploy --rehearse')
     await sim.until('the update runs', () => sim.containers('shop_db')[0]?.image.includes(':2') ?? false, 5 * MINUTE_MS)
     for (const _ of [1, 2]) t.regex(await shop.succeed('stack cancel shop'), /shoal stack cancel --force shop/)
-    t.regex((await shop.run('deploy')).stderr, /shoal stack cancel --force shop/)
+    t.regex((await shop.run('deploy --wait-timeout 5')).stderr, /shoal stack cancel --force shop/)
     t.is(sim.containers('shop_web').length, 1, 'a rollback waits only two minutes for a dependency')
     t.regex(await shop.succeed('stack cancel --force shop'), /The data is as before.*shop_db .* was not ready yet/s)
     t.is((await deploy.ended).status, 1)
