@@ -51,8 +51,9 @@ export async function useStoredEnvForVerb(context: Context, verb: string): Promi
   try {
     const { files, envFiles } = context.projectFiles()
     if (files.length === 0 || (IMAGE_VERBS.includes(verb) && envFiles.some((path) => existsSync(path)))) return
-    const { IsDeployed, IsManager } = await context.deployed()
-    if (!IsDeployed || !IsManager) return
+    // Asking for the stack lets another manager serve the command, which has other images.
+    const deployed = IMAGE_VERBS.includes(verb) ? null : await context.deployed()
+    if (deployed && !(deployed.IsDeployed && deployed.IsManager)) return
     const name = context.projectName()
     const variables = variablesOf(await fetchEnv(await context.api(), name))
     if (variables && (await context.containers(name)).length === 0) context.useVariables(variables)
