@@ -5,7 +5,7 @@ import { runSeed } from './generated/seeds.js'
 
 /** Each seed, with a state that it has to reach. */
 const SEEDS: readonly (readonly [number, string])[] = [
-  [145, 'overlap: cancel'],
+  [49, 'colleague: deploy'],
   [332, 'twins compared: release'],
   [1263, 'data rollback: succeeded'],
   [3471, 'action: bad setting'],
