@@ -29,6 +29,8 @@ test.before(async () => {
   // Nothing listens at the first name, so every command of the job has to find a manager.
   await app.shell('m1', `shoal access enable --name ${SUBNET}.254; shoal backup target add main ${home}/backups`)
   writeFileSync(join(home, '.dockerignore'), '*\n!migrate\n')
+  // The admin's file. It is in no commit, so the job's clone lacks it.
+  writeFileSync(join(home, '.env'), 'DB_PASSWORD=hush\n')
   app.replacements.push([/^ {2}(web|db):\n(?= {4}(image|build))/gm, `$&    ${SHORT_MONITOR}\n`])
   await app.shell('m3', 'git init --quiet')
 })
@@ -56,12 +58,12 @@ function runWorkflow(stack = 'shop', edit = ''): Promise<{ status: number; outpu
   const { home } = app.manual
   const values: Record<string, string> = {
     'secrets.SHOAL_CONTEXT': readFileSync(join(home, 'ci.base64'), 'utf8'),
-    'secrets.DB_PASSWORD': 'hush',
   }
   const text = readFileSync(join(home, 'deploy.yml'), 'utf8').replace(/\$\{\{ (\S+) \}\}/g, (_, name) => values[name]!)
   const job: Job = parse(text).jobs.deploy
   const RUNNER_TEMP = mkdtempSync(join(home, 'runner-'))
-  const runner = { COMPOSE_PROJECT_NAME: stack, RUNNER_TEMP, GITHUB_ENV: join(RUNNER_TEMP, 'env') }
+  const preview = stack === 'shop' ? {} : { DB_PASSWORD: 'preview' }
+  const runner = { ...preview, COMPOSE_PROJECT_NAME: stack, RUNNER_TEMP, GITHUB_ENV: join(RUNNER_TEMP, 'env') }
   writeFileSync(runner.GITHUB_ENV, '')
   const commands = job.steps.flatMap(({ run, env }) => {
     const variables = Object.entries({ ...job.env, ...env, ...runner }).map(([name, value]) => `${name}=${value}`)
@@ -86,18 +88,19 @@ test('a deployer builds, backs up, migrates and deploys, and a broken release is
   await app.shell('m3', 'shoal context import prod ci.dockercontext')
   t.regex(await ci('stack history shop'), new RegExp(`COMMIT.* ${firstCommit.slice(0, 12)} `, 's'))
   t.regex(await ci('service logs shop_migrate'), /migrated to v1/)
+  t.is(await ci('exec shop_db.1 cat /run/secrets/db-password'), 'hush')
   await ci(`exec shop_db.1 sh -c 'echo 42 >${ORDERS}'`)
 
   const webImage = (): Promise<string> =>
     ci("service ps -f desired-state=running --no-trunc --format '{{.Image}}' shop_web")
   const firstImage = await webImage()
   t.regex(firstImage, /^stack\.shoal\/shop\/web:latest@sha256:\w+$/)
-  t.regex(await app.shell('m3', `DB_PASSWORD=hush ${CI} deploy --dry-run`), /stack.shoal\/shop\/web: not built again/)
+  t.regex(await ci('deploy --dry-run'), /stack.shoal\/shop\/web: not built again/)
 
   await commit('v2', 'RUN --network=host true')
   for (const flag of ['--dry-run', ''])
     t.regex(
-      (await attempt(`DB_PASSWORD=hush ${CI} deploy ${flag} || echo failed`)).output,
+      (await attempt(`${CI} deploy ${flag} || echo failed`)).output,
       /may not use the network host.*failed/s,
     )
 
