@@ -180,7 +180,8 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   projectUpdates(definition.project)
   migrationPatterns(definition.project)
   checkSettingsPlace(definition.project)
-  if (!flags.takenOver) print(filesLine(context, definition.project), ...definition.envLines, ...(definition.copy?.lines ?? []))
+  if (!flags.takenOver)
+    print(filesLine(context, definition.project), ...definition.envLines, ...(definition.copy?.lines ?? []))
   const Copy = copyRequest(definition.copy?.settings ?? null, flags)
 
   const code = projectRehearses(definition.project) ? new ProjectCode(run, definition.project) : null

@@ -63,7 +63,8 @@ export async function nameProjectImages(run: StackDeploy, definition: Definition
   if (run.flags.requiresDigests) run.images.loginStack = project.name
   const named = await withStackImageNames(run, project, {
     builtNames: async () => record?.Manifest.Images.map(({ Name }) => Name) ?? [],
-    needsBuild: async (all, name) => run.flags.build !== false && (await needsBuild(run, all, name)),
+    needsBuild: async (all, name) =>
+      run.flags.build !== false && (await needsBuild(run, all, name, record?.Manifest.Images ?? [])),
   })
   return { ...definition, project: named }
 }

@@ -1,6 +1,6 @@
 // Rule 2 of docs/internals/barriers.md: an unchanged volume needs no snapshot, and the others are limited.
 import test, { type ExecutionContext } from 'ava'
-import { losslessObstacle } from '../../../src/manager/failover/barriers.js'
+import { losslessObstacle } from '../../../src/manager/failover/expected-loss.js'
 import { SNAPSHOT_BURST, SNAPSHOT_SPACING_MS } from '../../../src/worker/volumes/standby/spacing.js'
 import { Snapshots } from './model/snapshots.js'
 import { simulate } from './run.js'
