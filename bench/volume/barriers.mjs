@@ -26,9 +26,9 @@ export class Barriers {
       if (this.#committedMs.length === 0) await new Promise((resolve) => (this.#wake = resolve))
       if (signal.aborted) return
       await sleep(this.#spacing.delayMs(performance.now()))
-      this.#spacing.take(performance.now())
-      const covered = this.#committedMs.splice(0)
+      const [requestedMs, covered] = [performance.now(), this.#committedMs.splice(0)]
       await sendSnapshot({ deletions: this.#deletions })
+      this.#spacing.take(requestedMs, performance.now())
       this.waits.push(...covered.map((committedMs) => ({ committedMs, waitMs: Date.now() - committedMs })))
     }
   }

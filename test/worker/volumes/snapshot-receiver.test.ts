@@ -4,7 +4,7 @@ import { Volume } from '#proto'
 import { conflict, nullLogger, unavailable } from '../../../src/common/index.js'
 import type { Confirmation, IncomingSnapshot } from '../../../src/runtime/volume/standby-contract.js'
 import { type ReceiverModules, SnapshotReceiver } from '../../../src/worker/volumes/standby/receiver.js'
-import { SNAPSHOT_BURST, SNAPSHOT_SPACING_MS } from '../../../src/worker/volumes/standby/spacing.js'
+import { SNAPSHOT_BURST, SNAPSHOT_SPACING_MS, SnapshotSpacing } from '../../../src/worker/volumes/standby/spacing.js'
 import type { SnapshotRequest, SnapshotTransport } from '../../../src/worker/volumes/standby/transport.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 
@@ -84,6 +84,20 @@ for (const isOld of [false, true])
     const limit = SNAPSHOT_BURST + 6000 / SNAPSHOT_SPACING_MS
     t.true(seen.snapshots > limit - 2 && seen.snapshots <= limit, `${seen.snapshots} snapshots`)
   })
+
+test('slow snapshots follow each other at a longer interval, which has a limit', (t) => {
+  const intervalOf = (durationMs: number) => {
+    const spacing = new SnapshotSpacing()
+    let [requestedMs, intervalMs] = [0, 0]
+    for (let i = 0; i < 200; i++) {
+      spacing.take(requestedMs, requestedMs + durationMs)
+      intervalMs = durationMs + spacing.delayMs(requestedMs + durationMs)
+      requestedMs += intervalMs
+    }
+    return intervalMs
+  }
+  t.deepEqual([20, 125, 300, 900].map(intervalOf), [333, 375, 430, 900])
+})
 
 test('an unchanged volume answers barriers at once, also at the limit, and only the interval causes a write', async (t) => {
   const home = { hasChanges: true }

@@ -127,7 +127,7 @@ export class SnapshotReceiver {
         throw caught
       })
       if (outcome === 'changed') return this.#schedule(this.#spacing.delayMs(clock.monotonic()), 'barrier')
-      if (outcome === 'stored') this.#spacing.take(beganMs)
+      if (outcome === 'stored') this.#spacing.take(beganMs, clock.monotonic())
       if (outcome !== 'unchanged') this.#markedMs = beganMs
       if (this.error) logger.info('standby receives snapshots again', { volume: nameOf(this.volume) })
       this.error = null

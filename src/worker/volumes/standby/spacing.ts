@@ -1,7 +1,10 @@
 // How often a standby gets a snapshot for write barriers (docs/internals/barriers.md, rule 2). Pure.
 
 /** The least mean interval between the snapshots, in ms, which limits the writes to both disks. */
-export const SNAPSHOT_SPACING_MS = 360
+export const SNAPSHOT_SPACING_MS = 333
+/** A snapshot that takes longer has written more. Its interval is this multiple of its duration, up to the maximum. */
+const SPACING_FACTOR = 3
+const SPACING_MS_MAX = 430
 /** How many snapshots may follow each other without that interval, after a pause. */
 export const SNAPSHOT_BURST = 8
 
@@ -15,7 +18,9 @@ export class SnapshotSpacing {
     return Math.max(0, this.#fullMs - nowMs - (SNAPSHOT_BURST - 1) * SNAPSHOT_SPACING_MS)
   }
 
-  take(requestedMs: number): void {
-    this.#fullMs = Math.max(this.#fullMs, requestedMs) + SNAPSHOT_SPACING_MS
+  /** Takes the token of a snapshot that has been stored. */
+  take(requestedMs: number, storedMs: number): void {
+    const spacingMs = Math.min(SPACING_MS_MAX, Math.max(SNAPSHOT_SPACING_MS, SPACING_FACTOR * (storedMs - requestedMs)))
+    this.#fullMs = Math.max(this.#fullMs, requestedMs) + spacingMs
   }
 }
