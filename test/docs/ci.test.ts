@@ -99,10 +99,7 @@ test('a deployer builds, backs up, migrates and deploys, and a broken release is
 
   await commit('v2', 'RUN --network=host true')
   for (const flag of ['--dry-run', ''])
-    t.regex(
-      (await attempt(`${CI} deploy ${flag} || echo failed`)).output,
-      /may not use the network host.*failed/s,
-    )
+    t.regex((await attempt(`${CI} deploy ${flag} || echo failed`)).output, /may not use the network host.*failed/s)
 
   await commit('v2', 'RUN touch /built\nCMD ["/app/missing"]')
   const broken = await runWorkflow()
