@@ -26,6 +26,8 @@ export interface PortFacts {
   /** The names of the containers of `compose up` that the deploy takes over. */
   readonly containers?: readonly string[] | undefined
   readonly overrideOf?: OverrideOfPort
+  /** A deployer would need a grant for a new port of an override file, also on 127.0.0.1. */
+  readonly isDeployer?: boolean
 }
 
 /** A port of the files that other machines will not reach. */
@@ -78,7 +80,7 @@ type ServicePort = Pick<RestrictedPort, 'service' | 'port'>
 function restrictionOf(
   project: Project,
   { service: name, port }: ServicePort,
-  { areDomainsServed, deployed, containers = [], overrideOf, closesAll }: PortFacts & PortSettings,
+  { areDomainsServed, deployed, containers = [], overrideOf, isDeployer, closesAll }: PortFacts & PortSettings,
 ): Omit<RestrictedPort, keyof ServicePort> | null {
   if (closesAll) return { reason: 'the project closes all ports', isLocal: false, isRequested: true }
   const service = project.services[name]!
@@ -92,9 +94,10 @@ function restrictionOf(
       return { reason: 'its domain replaces it', isLocal: false, isRequested: areDomainsServed && !wasRouted }
   }
   const store = exposedStore(imageOf(project, name), published)
-  const isLocal = fitsLoopback(service, port)
-  if (store) return { reason: `it would expose ${store.name}`, isLocal, isRequested: false }
   const override = overrideOf?.(name, port)
+  const isNew = !spec?.EndpointSpec?.Ports?.some(({ TargetPort }) => TargetPort === Number(port.target))
+  const isLocal = fitsLoopback(service, port) && !(isDeployer && override && isNew)
+  if (store) return { reason: `it would expose ${store.name}`, isLocal, isRequested: false }
   if (!override || isPublishedIn(spec, port) || hasContainer(project, name, containers)) return null
   return { reason: `only ${override} adds it`, isLocal, isRequested: false, isOfOverride: true }
 }

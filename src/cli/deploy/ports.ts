@@ -5,6 +5,7 @@ import { swarmServiceName } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import { getGateway } from '../gateway/summary.js'
 import type { StackDeploy } from '../stack/deploy.js'
+import { hasDeployerRole } from '../stack/stack-image-names.js'
 import { routesOf } from './domain-flags.js'
 import { overridePorts } from './override-ports.js'
 import { checkDeployedPorts, gatewayPortsOf, withPortDefaults } from './port-defaults.js'
@@ -24,7 +25,10 @@ export async function choosePorts(
   const holders = gateway?.WaitsFor ?? []
   const own = names.map((name) => swarmServiceName(declared, name))
   const areDomainsServed = gateway?.Enabled === true && holders.every(({ Service }) => own.includes(Service))
-  const facts = { areDomainsServed, deployed, containers: flags.takenOver, overrideOf: overridePorts(context) }
+  const overrideOf = overridePorts(context)
+  const hasOverridePort = names.some((name) => declared.services[name]!.ports?.some((port) => overrideOf(name, port)))
+  const isDeployer = hasOverridePort && (await hasDeployerRole(api))
+  const facts = { areDomainsServed, deployed, containers: flags.takenOver, overrideOf, isDeployer }
   const { project, restricted: all } = withPortDefaults(declared, facts)
   const restricted = all.filter(({ service }) => names.includes(service))
   checkDeployedPorts(declared, restricted, deployed)

@@ -38,7 +38,7 @@ export interface Protection {
 
 /** The lines that explain what a standby costs. Their facts are those of docs/manual/storage.md. */
 export const STANDBY_COSTS: readonly string[] = [
-  'A standby is a copy of the data on a second host, which takes over after a minute. It costs:',
+  'A standby is a copy of the data on a second host, which takes over if the first fails. It costs:',
   '  - the last seconds of writes, in a failover, except those that were acknowledged through a domain;',
   '  - write speed: PostgreSQL keeps 20 to 35 % of its highest rate, or 250 to 450 transactions a second on two cores.',
   '    --standby-max-interval 1m raises that, but a failover under heavy writes can then lose over a minute;',

@@ -66,7 +66,7 @@ export function stackImageName(p: Project, key: string): string {
 }
 
 /** Whether the user is a deployer. dockerd has no roles. */
-async function hasDeployerRole(api: Api): Promise<boolean> {
+export async function hasDeployerRole(api: Api): Promise<boolean> {
   try {
     return (await api.get<{ Role: string }>('/shoal/whoami')).Role === 'deployer'
   } catch (error) {

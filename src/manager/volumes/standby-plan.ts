@@ -7,10 +7,13 @@ import {
   clusterMs,
   directAddressOf,
   equal,
+  isDeploying,
   isDrained,
   isLostNode,
   isMovedByReboot,
+  isPhaseRunning,
   millis,
+  stackOf,
 } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import type { VolumeIndex } from '../volume-model/index.js'
@@ -80,7 +83,8 @@ function nextState(context: Context, stored: Volume): Volume {
     }
   const limitMs =
     standbyStatus(view, volume)?.hasSnapshot || standby?.formerCopyId ? STANDBY_REPLACE_MS : EMPTY_STANDBY_REPLACE_MS
-  if (standby && clusterMs(now) - clusterMs(standby.failingSince ?? now) < limitMs) return volume
+  const failingMs = clusterMs(now) - clusterMs(standby?.failingSince ?? now)
+  if (standby && failingMs < limitMs && !wasChosenTooEarly(context, volume)) return volume
   const node = chooseStandby(view, index, volume).node
   if (node === null) return volume
   return withDetails(
@@ -88,6 +92,21 @@ function nextState(context: Context, stored: Volume): Volume {
     { ...withoutStandby(volume), standby: VolumeStandby.create({ nodeId: node.id, copyId: newId() }) },
     true,
   )
+}
+
+/** Whether a service of a stack's first deploy, which was created after the standby was chosen, cannot run there. */
+function wasChosenTooEarly({ view, index }: Context, volume: Volume): boolean {
+  const { failingSince, nodeId } = volume.standby!
+  if (!failingSince || volume.isArmed) return false
+  const stacks = index.services(volumeName(volume)).map(({ service }) => stackOf(service.spec))
+  const isFirstDeploy = view
+    .list('deployment')
+    .some(
+      (one) =>
+        one.baseRevision === 0 && stacks.includes(one.stack) && (isDeploying(one) || isPhaseRunning(one, 'standby')),
+    )
+  const node = view.get('node', nodeId)!
+  return isFirstDeploy && !isLostNode(node) && nodeObstacle(view, index, volume, node) !== null
 }
 
 function withDetails({ view, index, now }: Context, volume: Volume, hasSource: boolean): Volume {

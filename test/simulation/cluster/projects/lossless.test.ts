@@ -35,6 +35,30 @@ test.serial('a domain and a standby make the failover lossless, and --no-lossles
   }),
 )
 
+test.serial('the first deploy replaces a standby on which a later service cannot run', (t) =>
+  simulate({ hosts: ['m1', 'm2', 'm3'] }, async (sim) => {
+    publishImages(sim)
+    const on = (constraint: string) => ({ deploy: { placement: { constraints: [constraint] } } })
+    const hostOf = (nodeId = '') => sim.view().get('node', nodeId)?.description?.hostname
+    const group = () => sim.view().byName('volume', 'shop_data.group')
+    const slow = { image: `${REPOSITORY}:1`, restart: 'always', healthcheck: { test: 'true', interval: '40s' } }
+    const volumes = { db: {}, files: {} }
+    const db = { ...slow, volumes: ['db:/data'] }
+    const web = { ...slow, volumes: ['files:/data'], depends_on: { db: { condition: 'service_healthy' } } }
+    const file = { name: 'shop', services: { db, web: { ...web, ...on('node.labels.web!=no') } }, volumes }
+    const shop = new Checkout(sim, 'shop', { 'compose.yaml': JSON.stringify(file) })
+    await shop.succeed('protect --size 1G --standby')
+    const deploying = shop.succeed('deploy')
+    await sim.until('the data has a standby', () => Boolean(group()?.standby))
+    const first = hostOf(group()!.standby!.nodeId)
+    t.is(sim.view().byName('service', 'shop_web'), null)
+    await shop.succeed(`node update --label-add web=no ${first}`)
+    await deploying
+    t.not(hostOf(group()!.standby!.nodeId), first)
+    t.true(group()!.isArmed)
+  }),
+)
+
 const STORES = {
   'synchronous_commit=off': {
     command: ['postgres', '-c', 'synchronous_commit=off'],

@@ -66,6 +66,14 @@ testWith({ web: { port: 80 } }, 'a new port that only the override file adds is 
   t.true(ports(sim, 'web').includes('127.0.0.1:9000'))
 })
 
+testWith({ web: {}, db: {} }, "a deployer's override file needs no grant for its ports", async (t, sim, project) => {
+  await project.succeed('access enable --ssh-only')
+  await project.succeed('user create ann --role deployer --stack shop')
+  project.write(override({ web: { ports: ['9229:9229'] }, db: { ports: ['5432:5432'] } }))
+  t.regex(await project.succeed('deploy', { user: 'ann' }), /Port 9229 of web is not published, since only compose/)
+  t.deepEqual([ports(sim, 'web'), ports(sim, 'db')], [[], []])
+})
+
 testWith({ web: {} }, 'a takeover leaves the ports of the override file open', async (t, sim, project) => {
   project.write(override({ web: { ports: ['8080:80'] } }))
   await project.succeed('compose up -d')
