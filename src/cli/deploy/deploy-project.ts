@@ -60,6 +60,7 @@ import {
   findMissingCommits,
   type MissingCommit,
   variableDigests,
+  withMissingCommits,
   withSameCommit,
 } from './stale-checkout.js'
 import { withStartFirst } from './start-first.js'
@@ -151,10 +152,13 @@ function createOutput(context: Context, flags: ProjectDeployFlags, progress: Pro
   const { warn: printWarning } = context
   context.warn = once((Message) => {
     if (!warnings.some((known) => known.Message === Message)) warnings.push({ Code: 'checkout', Message })
+    progress.close()
     printWarning(Message)
   })
   const print = (...lines: readonly string[]): void => {
-    if (flags.json || (progress.style === 'quiet' && !flags.dryRun)) return
+    if (flags.json || (progress.style === 'quiet' && !flags.dryRun) || lines.length === 0) return
+    // The next drawing of the live view would erase these lines.
+    progress.close()
     context.cli.out(lines.map((line) => `${printable(line)}\n`).join(''))
   }
   return { progress, print, warnings }
@@ -230,7 +234,9 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   // domains in use.
   if (planned.existing.services.length === 0 && !definition.copy)
     for (const warning of await renamedProjectWarnings(run.api, planned.project)) run.warn(warning)
-  const plan = await askLeader(planned.request!)
+  const plan = await askLeader(planned.request!).catch((error: unknown) => {
+    throw withMissingCommits(error, missingCommits)
+  })
   // A failed rehearsed deploy restores the data, and that of a copy can be copied again.
   if (!plan.Rehearsal?.RestoresData && !definition.copy) await checkMovedTags(run, planned, definition.project)
   return { run, deploy, interrupt, definition, translation, mounts, body, layout, planned, plan, missingCommits }

@@ -64,6 +64,14 @@ export async function confirmMissingCommits(
   )
 }
 
+/** Puts the likely remedy before those of the leader's refusal, which would run the stale code. */
+export function withMissingCommits(error: unknown, missing: readonly MissingCommit[]): unknown {
+  const commits = missing.flatMap(({ kind, commit }) => (kind === 'uncommitted' ? [] : commit))
+  if (commits.length === 0 || !(error instanceof Exit) || error instanceof StackBusy) return error
+  error.message = `this checkout may lack commit ${commits.join(' and ')}. If so, pull it and deploy again. Otherwise:\n${error.message}`
+  return error
+}
+
 /** Returns what the leader records for the next plan, and the commits that this plan has named. */
 export function describeHistory(
   { directory, GitCommit }: LocalCommit,

@@ -14,6 +14,7 @@ import type { ReadView } from '../objects/store-contract.js'
 import {
   isHomeWorking,
   newerCopyNode,
+  renewsWithoutDaemon,
   runsWithoutDaemon,
   standbyObstacle,
   standbyStatus,
@@ -134,7 +135,7 @@ function takeoverVerdict({ view, index, now }: Context, volume: Volume): Verdict
   if (!volume.isArmed && hasNewerCopy) return needsOperator(failure)
   if (!volume.isArmed)
     return needsOperator(`${failure}; \`shoal volume failover ${volumeName(volume)}\` uses its standby`)
-  if (runsWithoutDaemon(view, volume))
+  if (renewsWithoutDaemon(view, volume) || runsWithoutDaemon(view, volume))
     return needsOperator(
       `it is on ${homeHostname}, which still runs its tasks, but whose shoald does not answer: it does not fail over, and its standby gets no further writes`,
     )

@@ -21,7 +21,10 @@ export function* waiverChanges(view: ReadView, old: Node | null, node: Node): It
       message,
     })
     if (barriers.isWaived && !before?.isWaived)
-      yield { ...change('waiver', `writes do not wait for ${standby}, which is too slow`), severity: 'warning' }
+      yield {
+        ...change('waiver', `writes do not wait for ${standby}, which gets no snapshots in time`),
+        severity: 'warning',
+      }
     // A standby that has restarted has no duration, and does not know whether it has caught up.
     if (before?.isWaived && !barriers.isWaived && barriers.lastWaiverMs > 0)
       yield change('waiver end', `writes wait for ${standby} again, after ${durationText(barriers.lastWaiverMs)}`)

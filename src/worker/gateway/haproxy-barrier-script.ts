@@ -105,14 +105,23 @@ function Write:http_headers(txn, msg)
   return filter.CONTINUE
 end
 
+-- Whether HAProxy would end the aborted stream as if it were complete, although HTTP/2 can tell the client.
+function Write:lacks_reset(txn)
+  return txn.f:fc_http_major() == 2 and txn:get_var("txn.lacks_reset") and not self.missing_bytes
+end
+
+-- A second response is a stream error. The call raises an error, which HAProxy 2.6 would take for a number of bytes.
+local function send_stream_error(txn)
+  pcall(txn.done, txn, txn:reply({ status = 504 }))
+end
+
 -- Aborts the stream. If the client would take that for the end of the body, the stream stays open instead.
 function Write:abort(txn, msg)
   local is_http2 = txn.f:fc_http_major() == 2
-  if is_http2 and txn:get_var("txn.lacks_reset") and not self.missing_bytes then
+  if self:lacks_reset(txn) then
     if msg:output() > 0 then return filter.wake_time(${BARRIER_POLL.blockedMs}) end
-    -- A second response is a stream error. The call raises an error, which HAProxy 2.6 would take for a number of bytes.
     self.tickets = nil
-    pcall(txn.done, txn, txn:reply({ status = 504 }))
+    send_stream_error(txn)
   elseif
     self.missing_bytes
     or (self.has_last_chunk and (is_http2 or txn.f:req_ver() ~= "1.0"))
@@ -161,6 +170,7 @@ function Write:end_analyze(txn, channel)
   local is_unchecked = not self.has_headers and txn:get_var("txn.tickets") ~= "${NO_BARRIER}" and txn.http_res:input() > 0
   self.is_aborted = self.tickets or (is_unchecked and (txn.f:status() or 200) < 400)
   if self.batch then leave_batch(self.batch, 1) end
+  if self.tickets and self.has_headers and self:lacks_reset(txn) then send_stream_error(txn) end
   return self.is_aborted and filter.ERROR or filter.CONTINUE
 end
 

@@ -5,12 +5,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { Caller, Deployment, DeploymentState, DeployRequest, ProjectDeployment, ProjectManifest } from '#proto'
+import { Exit } from '../../../src/cli/command.js'
 import { checkoutOrigin } from '../../../src/cli/deploy/checkout-origin.js'
 import { gitState } from '../../../src/cli/deploy/git.js'
 import {
   confirmMissingCommits,
   describeHistory,
   findMissingCommits,
+  withMissingCommits,
   withSameCommit,
 } from '../../../src/cli/deploy/stale-checkout.js'
 import { StackBusy } from '../../../src/cli/stack/deployment.js'
@@ -249,4 +251,11 @@ test('a deploy does not plan again if its checkout has changed during the wait',
   await t.throwsAsync(attempt, { instanceOf: StackBusy })
   team.commit('ann', 5)
   await t.throwsAsync(attempt, { message: /the checkout has changed while the deploy was waiting/ })
+})
+
+test("the leader's refusal of a stale checkout first says to pull", (t) => {
+  const text = (kind: 'other' | 'uncommitted') =>
+    (withMissingCommits(new Exit(1, 'add --keep-data'), [{ kind, commit: 'abc', line: '' }]) as Exit).message
+  t.regex(text('other'), /^this checkout may lack commit abc\. If so, pull it .*\nadd --keep-data$/)
+  t.is(text('uncommitted'), 'add --keep-data')
 })

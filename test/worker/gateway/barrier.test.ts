@@ -45,6 +45,8 @@ class Site {
   readonly pending: (() => void)[] = []
   /** For each of `STREAMS` that has begun, a function that sends its next part. */
   readonly streams: (() => void)[] = []
+  /** The task's connections of those. */
+  readonly sockets: net.Socket[] = []
   /** How many requests the task has got, and how many barriers the standby. */
   readonly counts = { requests: 0, barriers: 0 }
   hasLease = true
@@ -169,6 +171,7 @@ class Site {
     else if (STREAMS[url!]) {
       const [header, first, ...rest] = STREAMS[url!]!
       socket.write(`HTTP/1.1 200 OK\r\nconnection: close\r\n${header}\r\n${first}`)
+      this.sockets.push(socket)
       this.streams.push(() => void socket[rest.length > 1 ? 'write' : 'end'](rest.shift()!))
     } else response.writeHead(Number(url!.slice(1)) || 200).end('ok')
   }
@@ -253,6 +256,18 @@ proxyTest('a stream whose last barrier fails never looks complete', async (t, ki
   for (const { body } of streams.slice(0, 4)) t.is(await body, 'aborted')
   await sleep(SETTLE_MS)
   for (const { isOver, body } of streams.slice(4)) t.true(!isOver || (await body) === 'aborted')
+})
+
+proxyTest('a stream that loses its task never looks complete', async (t, kit) => {
+  const web = await Site.start(t, kit)
+  for (const end of ['destroy', 'resetAndDestroy'] as const) {
+    const streams = ['/chunks', '/length'].flatMap((path) =>
+      [false, true].map((isHttp2) => web.send(path, { isHttp2 })),
+    )
+    await web.storeUntil(() => streams.every(({ text }) => text === 'a'))
+    for (const socket of web.sockets.splice(0)) socket[end]()
+    t.deepEqual(await web.store(...streams), ['aborted', 'aborted', 'aborted', 'aborted'], end)
+  }
 })
 
 proxyTest('the response to a held request waits too', async (t, kit) => {
