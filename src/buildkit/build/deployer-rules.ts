@@ -48,6 +48,8 @@ export function checkRequest(request: RequestOptions, defaultStack: string | nul
   const prefix = defaultStack === null ? `${STACK_IMAGE_DOMAIN}/STACK` : stackImagePrefix(defaultStack)
   const rename = `name the image ${prefix}/NAME`
   const [entitlement] = request.entitlements
+  if (entitlement === 'network.host')
+    throw adminOnly("the host's network (the entitlement network.host)", 'remove the setting "network" of the build')
   if (entitlement !== undefined) throw adminOnly(`the entitlement ${shown(entitlement)}`)
   const cache = request.cacheExports.find(({ type }) => type !== 'inline')
   if (cache)

@@ -3,6 +3,7 @@ import type { ProjectRecordJson } from '../../common/api/project.js'
 import { isDataStore } from '../../common/rules/data-stores.js'
 import { shortDigest } from '../../common/rules/image-updates.js'
 import { imageSource, taggedName } from '../../common/rules/project-images.js'
+import { stackOfImage } from '../../common/rules/stack-image.js'
 import { findImage } from '../../compose/executor/engine.js'
 import type { Project } from '../../compose/index.js'
 import { runsOnce, type Service } from '../../compose/stack/index.js'
@@ -83,7 +84,15 @@ export async function keepImages(
 
     if (found?.isBuilt) {
       if (isBuiltHere && flags.build !== false) continue
-      const recorded = flags.build === false ? undefined : record?.Manifest.Images.find(({ Name }) => Name === image)
+      const lastBuild = record?.Manifest.Images.find(({ Name }) => Name === image)
+      const isDeployed = users.some(({ reference }) => reference.endsWith(found.digest))
+      // The deploys of all users build under that name, also those that are then refused or rolled back.
+      if (flags.build === false && lastBuild && stackOfImage(image) !== null && !isDeployed)
+        refuse(
+          'build',
+          `${image} is now a build that the stack does not run, perhaps of another checkout: leave out --no-build, or load your image under a tag of its own`,
+        )
+      const recorded = flags.build === false ? undefined : lastBuild
       const isForeign = isBuildOfCopy(run, { stack: p.name, record }, image, builtFor)
       const built = recorded && (users.find(({ reference }) => reference.endsWith(recorded.Digest)) ?? source)
       // The service that builds the image is not selected. The tag may also name a build that was rolled back.

@@ -1,4 +1,5 @@
 // `shoal env`: the variables that the cluster stores for a project (docs/reference/env.md).
+import { resolve } from 'node:path'
 import type { EnvEntryJson, EnvUpdateJson, EnvUpdateResultJson, StackEnvJson } from '../../common/api/stack-env.js'
 import { printable } from '../../common/printable.js'
 import { ENV_FILE, isComposeVariable, variableList } from '../../common/rules/stack-env.js'
@@ -34,7 +35,10 @@ export function registerEnv(parent: Command, cli: Cli): void {
   const open = (flags: Flags): Promise<Target> => openProject(cli, { ...(parent.opts() as Flags), ...flags })
   verb('import', 'Store the variables of .env files, or of standard input for "-"')
     .argument('[file...]')
-    .action(async (files: string[], flags: Flags) => importFiles(await open(flags), files))
+    .option('--force', "replace stored values with those of the project's local .env")
+    .action(async (files: string[], flags: Flags & { force?: boolean }) =>
+      importFiles(await open(flags), files, flags.force),
+    )
   verb('set', 'Set variables as NAME=VALUE, or one NAME from standard input')
     .argument('<variable...>')
     .action(async (args: string[], flags: Flags) => {
@@ -97,11 +101,19 @@ const isStorable = ({ Name }: EnvEntryJson): boolean => !isComposeVariable(Name)
 const initialEntries = async ({ context, env }: Target, given: ReadonlyMap<string, string>): Promise<EnvEntryJson[]> =>
   env.Version > 0 ? [] : entriesOf(await localVariables(context, given)).filter(isStorable)
 
-async function importFiles(target: Target, files: readonly string[]): Promise<void> {
-  const { context, env } = target
+async function importFiles(target: Target, files: readonly string[], isForced = false): Promise<void> {
+  const { context, stack, env } = target
   const warn = (text: string): void => context.cli.err(`WARNING: ${text}\n`)
   const paths = files.length > 0 ? files : context.projectFiles().dotEnvPaths.slice(0, 1)
-  const variables = readEnvFiles(paths, valuesOf(env), warn)
+  const stored = valuesOf(env)
+  const variables = readEnvFiles(paths, stored, warn)
+  const replaced = [...variables].flatMap(([name, value]) => ((stored.get(name) ?? value) === value ? [] : name))
+  // Once a project has stored variables, its local file usually has the values for development.
+  if (replaced.length > 0 && !isForced && paths.some((path) => context.isEnvFile(resolve(path))))
+    throw new Exit(
+      1,
+      `the local ${ENV_FILE} would replace the stored values of ${variableList(replaced)} in stack ${stack}. To change single variables, use "shoal env set". If the file has the values for this stack, add --force`,
+    )
   await update(target, { Set: entriesOf(variables).filter(isStorable), IsImport: true })
   const skipped = [...variables.keys()].filter(isComposeVariable)
   if (skipped.length > 0)

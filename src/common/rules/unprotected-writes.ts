@@ -16,7 +16,7 @@ const OR_CACHE = 'If it is only a cache, give it --save "" and no append-only fi
 const TEXTS: Readonly<Partial<Record<Persistence, Omit<DelayedWrites, 'maxDelayMs'>>>> = {
   'redis-save-points': {
     cause: 'has no append-only file',
-    remedy: `${APPEND_ONLY}. If it has data, first run "CONFIG SET appendonly yes" in it, or it starts empty. ${OR_CACHE}`,
+    remedy: `${APPEND_ONLY}. If it has data, first run "CONFIG SET appendonly yes" in it and wait for the rewrite, or it starts empty. ${OR_CACHE}`,
   },
   'redis-everysec': {
     cause: 'has appendfsync everysec, which postpones writes during an fsync',

@@ -102,6 +102,20 @@ testOn('m1', "a first set keeps the project's other values, or is refused", asyn
   t.regex(await bob.succeed('stack rollback shop 1'), /revision 1 differs from the stored variables in BANNER\./)
 })
 
+testOn('m1', "a laptop's .env replaces no stored value unasked", async (t, sim) => {
+  const [ann, bob] = [
+    checkout(sim, 'ann', { '.env': ENV }),
+    checkout(sim, 'bob', { '.env': 'PASSWORD=dev\nDEBUG=1\n' }),
+  ]
+  await ann.succeed('env import')
+  await ann.succeed('env import')
+  for (const line of ['env import', 'env import .env'])
+    t.regex(await refusal(bob, line), /would replace the stored values of PASSWORD in stack shop.*--force/)
+  t.is((await bob.run('env get')).stdout, 'BANNER=welcome\nPASSWORD=hunter2\n')
+  await bob.succeed('env import --force')
+  t.is((await bob.run('env get PASSWORD')).stdout, 'dev\n')
+})
+
 testOn('m1', 'a deploy that has not read the present variables never starts', async (t, sim) => {
   const [ann, bob] = [checkout(sim, 'ann', { '.env': ENV }), checkout(sim, 'bob')]
   await ann.succeed('deploy')

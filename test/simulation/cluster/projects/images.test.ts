@@ -121,6 +121,25 @@ test.serial("a copy has its source's host names, and its build does not reach th
   }),
 )
 
+test.serial("--no-build does not deploy another deploy's build of a stack's image", (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    publishImages(sim)
+    const web = { image: 'stack.shoal/shop/web', build: 'web', restart: 'always' }
+    const files = { 'web/Dockerfile': `FROM ${IMAGE}\nCOPY code /code`, 'web/code': 'main' }
+    const project = new Checkout(sim, 'shop', { ...file({ web }), ...files })
+    await project.succeed('deploy')
+    await project.succeed('deploy --no-build')
+    project.write({ 'web/code': 'other' })
+    await project.succeed('deploy')
+    await project.succeed('stack rollback shop')
+    project.write(files)
+    const { status, stderr } = await project.run('deploy --no-build')
+    t.deepEqual([status, /is now a build that the stack does not run/.test(stderr)], [1, true])
+    await project.succeed('deploy')
+    t.is(task(sim, 'shop_web').files.read('/code'), 'main')
+  }),
+)
+
 test.serial('--build builds on the manager that has built the image, and on no other', (t) =>
   simulate({ hosts: ['m1', 'm2', 'm3'] }, async (sim) => {
     publishImages(sim)
