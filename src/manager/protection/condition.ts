@@ -135,7 +135,7 @@ function takeoverVerdict({ view, index, now }: Context, volume: Volume): Verdict
   if (!volume.isArmed && hasNewerCopy) return needsOperator(failure)
   if (!volume.isArmed)
     return needsOperator(`${failure}; \`shoal volume failover ${volumeName(volume)}\` uses its standby`)
-  if (renewsWithoutDaemon(view, volume) || runsWithoutDaemon(view, volume))
+  if (runsWithoutDaemon(view, volume))
     return needsOperator(
       `it is on ${homeHostname}, which still runs its tasks, but whose shoald does not answer: it does not fail over, and its standby gets no further writes`,
     )
@@ -150,6 +150,12 @@ function takeoverVerdict({ view, index, now }: Context, volume: Volume): Verdict
   if (refusal) return needsOperator(`${failure}; ${reportedText(refusal)}`)
   if (clusterMs(now) - downMs > FAILOVER_MAX_MS)
     return needsOperator(`${failure}, but has not failed over: check shoald there and on ${hostnameOf(standby)}`)
+  // The daemon may only be restarting, so this needs no operator yet.
+  if (renewsWithoutDaemon(view, volume))
+    return {
+      state: FAILING_OVER,
+      reason: `only if the host fails too: ${homeHostname} renews its lease and runs its tasks, but its shoald does not answer`,
+    }
   return { state: FAILING_OVER, reason: `${failure}; ${hostnameOf(standby)} can take over when the lease has expired` }
 }
 

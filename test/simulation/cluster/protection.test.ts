@@ -112,7 +112,7 @@ scenario('a service is not called down because its daemon is, but when its host 
 scenario('a home that is down, but renews its lease, needs an operator', async (t, sim) => {
   const { home } = pairOf(sim)
   void home.killDaemon(600_000)
-  await becomes(sim, /^failing over/)
+  await becomes(sim, /^failing over: only if the host fails too/)
   await becomes(sim, /^needs an operator: .* still runs its tasks, but whose shoald does not answer/, 45_000)
   await sim.clock.sleep(2000)
   t.like(
