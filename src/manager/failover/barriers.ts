@@ -6,7 +6,7 @@ import { possibleGateways } from '../gateway/gateway-nodes.js'
 import { directAddressOf, hasFeature, stackOf, usesGateway } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { isProjectData } from '../problems/projects.js'
-import { hostnames, listHomed, volumeName, writingServices } from '../volume-model/index.js'
+import { ConnectedServices, hostnames, listHomed, volumeName, writingServices } from '../volume-model/index.js'
 import { wantsFailover } from './obstacles.js'
 
 /** Whether the volume's label, or else the default of its project, asks for barriers. */
@@ -17,9 +17,10 @@ export function wantsBarriers(view: ReadView, volume: Volume): boolean {
 }
 
 /** Says why a volume that asks for barriers has none; "" if it has them whenever it is armed. */
-export function barrierObstacle(view: ReadView, volume: Volume): string {
+export function barrierObstacle(view: ReadView, volume: Volume, connected = new ConnectedServices(view)): string {
   const gateways = possibleGateways(view)
-  if (gateways.length === 0 || !writingServices(view, volume).some(usesGateway)) return 'no gateway serves its stack'
+  if (gateways.length === 0 || !connected.ofVolume(volume).some((group) => group.some(usesGateway)))
+    return 'no gateway serves its stack'
   const withoutLua = gateways.filter(({ description }) => description?.gateway?.lacksLua)
   return withoutLua.length > 0 ? `HAProxy lacks Lua on ${hostnames(withoutLua)}` : ''
 }

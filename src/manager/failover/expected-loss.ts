@@ -4,6 +4,7 @@ import type { GrantReport, Node, Volume } from '#proto'
 import { equal, isLostNode, managersSupport, usesGateway } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import {
+  ConnectedServices,
   hostnames,
   type MemoryStore,
   memoryStores,
@@ -39,13 +40,16 @@ export interface LossScenario {
   readonly lost?: ReadonlyMap<string, Node>
   /** The standby's report of a lease that has expired. The failure has happened then, and its evidence decides. */
   readonly expired?: GrantReport
+  /** Of the same view, from a caller that asks about many volumes. */
+  readonly connected?: ConnectedServices
 }
 
 export function expectedLoss(view: ReadView, volume: Volume, scenario: LossScenario = {}): ExpectedLoss {
-  const stores = memoryStores(view, volume)
+  const { connected = new ConnectedServices(view) } = scenario
+  const stores = memoryStores(view, volume, connected)
   const obstacles = wantsBarriers(view, volume)
     ? [
-        ...setupObstacles(view, volume),
+        ...setupObstacles(view, volume, connected),
         ...stores.map(({ name, cause }): LosslessObstacle => ({ type: 'store', cause: `${name} ${cause}` })),
         ...(scenario.expired
           ? evidenceObstacles(view, volume, scenario.expired)
@@ -66,8 +70,8 @@ export function losslessObstacle(view: ReadView, volume: Volume): string | null 
   return wantsBarriers(view, volume) ? (expectedLoss(view, volume).obstacles[0]?.cause ?? '') : null
 }
 
-function* setupObstacles(view: ReadView, volume: Volume): Iterable<LosslessObstacle> {
-  const cause = barrierObstacle(view, volume) || olderGatewayObstacle(view)
+function* setupObstacles(view: ReadView, volume: Volume, connected: ConnectedServices): Iterable<LosslessObstacle> {
+  const cause = barrierObstacle(view, volume, connected) || olderGatewayObstacle(view)
   if (cause) yield { type: 'setup', cause }
   if (managersSupport(view, 'loss-forecast')) return
   const domains = (find: typeof writingServices): number => find(view, volume).filter(usesGateway).length

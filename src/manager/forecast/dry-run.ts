@@ -123,7 +123,7 @@ export class DryRun {
     if (obstacle) return void this.refusedFailovers.set(id, obstacle)
     this.#elapsedMs = Math.max(this.#elapsedMs, failoverWaitMs(this.failure, volume))
     const users = index.users(volume)
-    promoteStandby(tx, volume, { maxLossMs: null, isAutomatic: true })
+    promoteStandby(tx, volume, { maxLossMs: null, isAutomatic: true, stores: [] })
     yield* this.#replace(users, this.#waiting.get(id))
     this.#waiting.delete(id)
   }

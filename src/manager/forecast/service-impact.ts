@@ -24,7 +24,7 @@ import {
   usesGateway,
 } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
-import { memoryDelayMs, sampleTask, volumeName } from '../volume-model/index.js'
+import { ConnectedServices, memoryDelayMs, sampleTask, volumeName } from '../volume-model/index.js'
 import { reason, type ServiceState, volumesOf } from './baseline.js'
 import { dataLeftBehind, failoverReason, missingSources, volumeReason } from './data-reasons.js'
 import type { DryRun } from './dry-run.js'
@@ -103,10 +103,13 @@ function worstLoss(all: readonly Loss[]): Loss {
 /** The losses of each failure by volume, since all services of a volume ask for the same. */
 const knownLosses = new WeakMap<Context, Map<Volume, Loss>>()
 
+const connectedServices = new WeakMap<Context, ConnectedServices>()
+
 /** Returns what the failover of a volume loses. */
 const lossOf = (context: Context, volume: Volume): Loss =>
   knownLosses.getOrInsert(context, new Map()).getOrInsertComputed(volume, () => {
-    const { isLossless, stores } = expectedLoss(context.view, volume, { lost: context.lost })
+    const connected = connectedServices.getOrInsertComputed(context, ({ view }) => new ConnectedServices(view))
+    const { isLossless, stores } = expectedLoss(context.view, volume, { lost: context.lost, connected })
     const limitedMs = memoryDelayMs(stores.filter(({ maxDelayMs }) => maxDelayMs !== null))!
     return {
       MaxLossSeconds: Math.ceil((failoverMaxLossMs(volume.spec?.annotations?.labels) + limitedMs) / 1000),

@@ -15,7 +15,7 @@ import { serviceName } from '../placement/placement-labels.js'
 import { HOME_LABEL } from './contract.js'
 import { memberNames } from './lookup.js'
 import { sampleTask, volumeUseOf } from './uses.js'
-import { stackServices, writingServices } from './writing-services.js'
+import { ConnectedServices, stackKey } from './writing-services.js'
 
 /** A service that keeps acknowledged writes in memory, or makes a database do so. */
 export interface MemoryStore extends DelayedWrites {
@@ -24,20 +24,17 @@ export interface MemoryStore extends DelayedWrites {
 }
 
 /** Returns the volume's own stores, the Redis servers of its stacks that have no volume, and clients that commit asynchronously. */
-export function memoryStores(view: ReadView, volume: Volume): MemoryStore[] {
+export function memoryStores(view: ReadView, volume: Volume, connected = new ConnectedServices(view)): MemoryStore[] {
   const names = memberNames(view, volume)
-  const own = new Set(stackServices(view, volume).map(({ id }) => id))
-  const found = writingServices(view, volume)
-    .filter((service) => !isStopped(service))
-    .flatMap((service) =>
-      tasksOf(view, service).flatMap((task) =>
-        settingsOf(task).flatMap((settings): MemoryStore | [] => {
-          const isOwn = own.has(service.id)
-          const writes = lostWrites(task, settings, { names, isOwn })
-          return writes ? { ...writes, name: isOwn ? serviceName(service) : 'a service of another stack' } : []
-        }),
-      ),
-    )
+  const own = new Set(view.servicesUsingVolumes(names).map(stackKey))
+  const found = connected
+    .ofVolume(volume)
+    .flatMap((group) => storesOf(view, group))
+    .flatMap(({ service, task, settings }): MemoryStore | [] => {
+      const isOwn = own.has(stackKey(service))
+      const writes = lostWrites(task, settings, { names, isOwn })
+      return writes ? { ...writes, name: isOwn ? serviceName(service) : 'a service of another stack' } : []
+    })
   return [...new Map(found.map((store) => [`${store.name} ${store.cause} ${store.maxDelayMs}`, store])).values()]
 }
 
@@ -46,6 +43,24 @@ export function memoryDelayMs(stores: readonly MemoryStore[]): number | null {
   const delayMs = Math.max(0, ...stores.map(({ maxDelayMs }) => maxDelayMs ?? Infinity))
   return delayMs === Infinity ? null : delayMs
 }
+
+interface RunningStore {
+  readonly service: Service
+  readonly task: Task
+  readonly settings: StoreSettings
+}
+
+/** A group belongs to one view. */
+const storesByGroup = new WeakMap<readonly Service[], RunningStore[]>()
+
+const storesOf = (view: ReadView, group: readonly Service[]): RunningStore[] =>
+  storesByGroup.getOrInsertComputed(group, () =>
+    group
+      .filter((service) => !isStopped(service))
+      .flatMap((service) =>
+        tasksOf(view, service).flatMap((task) => settingsOf(task).map((settings) => ({ service, task, settings }))),
+      ),
+  )
 
 /** Returns the tasks that run. While none does, an earlier one that has reported its settings stands for the next. */
 function tasksOf(view: ReadView, service: Service): Task[] {

@@ -13,6 +13,7 @@ import type { ReadView, Transaction } from '../objects/store-contract.js'
 import {
   findVolume,
   isHomeWorking,
+  type MemoryStore,
   memoryDelayMs,
   memoryStores,
   noSuchVolume,
@@ -41,13 +42,13 @@ export function promoteStandby(
     maxLossMs,
     isAutomatic,
     isLossless = false,
-  }: Pick<VolumeFailover, 'maxLossMs' | 'isAutomatic'> & { isLossless?: boolean },
+    stores = memoryStores(tx, volume),
+  }: Pick<VolumeFailover, 'maxLossMs' | 'isAutomatic'> & { isLossless?: boolean; stores?: readonly MemoryStore[] },
 ): Volume {
   const node = requireStandby(tx, volume)
   for (const other of volume.move ? tx.list('volume') : [])
     if (other.move && other.move.id === volume.move?.id)
       saveVolume(tx, withMoveEnded(other, `volume ${volumeName(volume)} has failed over`, millis(tx.now)))
-  const stores = memoryStores(tx, volume)
   const canRecordStores = stores.length > 0 && managersSupport(tx, 'loss-forecast')
   const lastFailover = VolumeFailover.create({
     time: tx.now,

@@ -1,25 +1,18 @@
-// The simulation finds a gateway that releases a streamed or a late response too early.
-import { register } from 'node:module'
+// The simulation finds a gateway that releases a streamed or a late response too early. barriers.test.ts runs the same
+// faults without the bugs.
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
 import test from 'ava'
-import { PLANTS } from './plants.js'
 
-register('./plants.js', import.meta.url)
-const { execute } = await import('./run.js')
-const { BARRIER_FAULTS, barriers } = await import('./workloads/barriers.js')
-const { failover, pairOf } = await import('./workloads/failover.js')
-const { gateway } = await import('./workloads/gateway.js')
+const BUGS = ['earlyStreamEnd', 'lateResponse', 'lateUnattendedResponse']
+/** Bugs are planted while modules load, which needs a process without the bundles of the tests. */
+const PROGRAM = 'build/test/simulation/cluster/run-barrier-plants.js'
 
-for (const name of ['earlyStreamEnd', 'lateResponse', 'lateUnattendedResponse']) {
-  const { bug, check, steps } = PLANTS[name]!
-  // barriers.test.ts runs the same faults without the bugs.
-  test.serial(`the simulation finds that ${bug}`, async (t) => {
-    Object.assign(globalThis, { plantedBugs: [name] })
-    const workloads = [{ ...barriers, needs: [{ ...failover, checks: [] }, gateway] }]
-    const hosts = ['m1', 'm2', 'm3', 'm4', 'm5']
-    const { violations } = await execute({ hosts, workloads }, async (sim) => {
-      await sim.clock.sleep(5000)
-      await BARRIER_FAULTS[steps.at(-1)!]!(pairOf(sim), 300)
-    })
-    t.is(violations[0]?.check, check)
-  })
-}
+test('the simulation finds a planted early release of a streamed response, and two of late ones', async (t) => {
+  t.timeout(180_000)
+  const { stdout } = await promisify(execFile)(process.execPath, [PROGRAM, ...BUGS])
+  t.deepEqual(
+    stdout.trim().split('\n'),
+    BUGS.map((bug) => `${bug}: lossless`),
+  )
+})
