@@ -57,6 +57,21 @@ export function scanDockerfile(
   return { images: known, isComplete: isComplete && known.length === images.size }
 }
 
+/** Returns the paths and patterns that COPY, ADD and bind mounts read from the build context. One with a variable is ".". */
+export function contextSourcesOf(text: string): string[] {
+  const sources = [...instructionsOf(text)].flatMap((line) => {
+    const [keyword = '', ...words] = line.split(/\s+/)
+    if (/^RUN$/i.test(keyword))
+      return words
+        .filter((word) => word.startsWith('--mount=') && !/[=,](from=|type=(?!bind))/.test(word))
+        .map((word) => /[=,](?:source|src)=([^,]*)/.exec(word)?.[1] ?? '.')
+    if (!/^(COPY|ADD)$/i.test(keyword) || words.some((word) => word.startsWith('--from='))) return []
+    const paths = words.filter((word) => !word.startsWith('--')).join(' ')
+    return paths.match(/"[^"]*"|[^\s[\],]+/g)?.slice(0, -1) ?? []
+  })
+  return sources.map((source) => (source.includes('$') ? '.' : source.replace(/["']/g, '')))
+}
+
 /** The instructions, each as one line, without comments and here-documents. */
 function* instructionsOf(text: string): Iterable<string> {
   let instruction = ''

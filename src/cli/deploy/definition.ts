@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
 import type { ManifestJson, ProjectRecordJson } from '../../common/api/project.js'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
-import { type Project, withoutComments, withoutUnused } from '../../compose/index.js'
+import { type Project, selectServices, withoutComments, withoutUnused } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import { useStoredEnv } from '../compose/stored-env.js'
@@ -17,6 +17,7 @@ import { shoalFilePath } from './load.js'
 import { findLostVariables } from './lost-variables.js'
 import { omittedOfProject } from './omitted-services.js'
 import { type CopySettings, sealedProject, sealLines } from './sealed-project.js'
+import { checkSentEnvFile } from './sent-env-file.js'
 import { storedEnvLines } from './stored-env.js'
 import { withTestService } from './test-service.js'
 
@@ -107,6 +108,8 @@ async function loadFiles(
   )
   const manifest = { ...files.manifest, Variables: [...files.manifest.Variables, ...retained] }
   const used = files.usedVariables
+  if (env.Version > 0)
+    checkSentEnvFile(context, env, services.length > 0 ? selectServices(files.project, services) : files.project)
   // An older manager refuses the field, and has no stored variables.
   const checkout = { ...files.checkout, ...(env.Version > 0 && { EnvVersion: env.Version }) }
   return {

@@ -1,7 +1,7 @@
 // Finds out what git knows about a checkout.
 import { type SpawnSyncReturns, spawnSync } from 'node:child_process'
 import { existsSync, lstatSync, readdirSync, type Stats } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 import type { ManifestJson } from '../../common/api/project.js'
 import { isWithin, overlap } from '../../common/rules/mount-paths.js'
 
@@ -111,6 +111,10 @@ export function ignoredPaths(directory: string): (path: string) => boolean {
   return (path) =>
     ignored.has(path) || [...path.matchAll(/\//g)].some(({ index }) => ignored.has(path.slice(0, index + 1)))
 }
+
+/** Whether git's index has a file. */
+export const isTrackedFile = (path: string): boolean =>
+  isInRepository(path) && git(dirname(path), 'ls-files', '--error-unmatch', '--', basename(path)).status === 0
 
 /** Returns the top directory of the innermost repository that has this path, or null. */
 const repositoryOf = (path: string): string | null =>

@@ -6,7 +6,7 @@ import { requireStoredFeatures } from '../../../../src/manager/objects/stored-fe
 import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'
 import type { Simulation } from '../simulation.js'
-import { composeFile, type Project } from './project.js'
+import { composeFile, type Project, REPOSITORY } from './project.js'
 import { testOn } from './test-on.js'
 
 const SERVICES: Project['services'] = {
@@ -114,6 +114,25 @@ testOn('m1', "a laptop's .env replaces no stored value unasked", async (t, sim) 
   t.is((await bob.run('env get')).stdout, 'BANNER=welcome\nPASSWORD=hunter2\n')
   await bob.succeed('env import --force')
   t.is((await bob.run('env get PASSWORD')).stdout, 'dev\n')
+})
+
+testOn('m1', "a laptop's .env reaches no image and no mounted directory", async (t, sim) => {
+  const mounted = checkout(sim, 'ann', { '.env': ENV }, { web: { mounts: ['.:/app:ro'] } })
+  await mounted.succeed('env import .env')
+  await mounted.succeed('deploy --dry-run')
+  await mounted.succeed('env set PASSWORD=rotated')
+  t.regex(await refusal(mounted, 'deploy'), /web would get the local .env as \/app\/.env.* in PASSWORD\. .*env import/)
+
+  const built = checkout(sim, 'bob', { '.env': ENV, 'src/a': '' }, { web: { more: { build: '.' } } })
+  const from = `FROM ${REPOSITORY}:1\n`
+  for (const line of ['COPY . /app', 'add --chown=1 ["src", "./.e*", "/"]', 'RUN --mount=target=/src true']) {
+    built.write({ Dockerfile: from + line })
+    t.regex(await refusal(built, 'deploy --dry-run'), /local .env in its image.*add the line ".env" to/, line)
+  }
+  built.write({ Dockerfile: `${from}COPY src .\nCOPY --from=0 . .\nRUN --mount=type=cache,target=/c true` })
+  await built.succeed('deploy --dry-run')
+  built.write({ Dockerfile: `${from}COPY . .`, '.dockerignore': '.env' })
+  await built.succeed('deploy --dry-run')
 })
 
 testOn('m1', 'a deploy that has not read the present variables never starts', async (t, sim) => {
