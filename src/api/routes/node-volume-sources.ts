@@ -18,7 +18,9 @@ import { unusedHostPath } from './node-host-paths.js'
 type P = { Params: { name: string; id: string } }
 /** An import copies a container's mount or a path of this host, or installs the upload of another host's path. */
 type Body = Partial<
-  VersionInfo & VersionParts & Record<'Container' | 'Destination' | 'HostPath', string> & { IsReceived: boolean }
+  VersionInfo &
+    VersionParts &
+    Record<'Container' | 'Destination' | 'HostPath', string> & { IsReceived: boolean; ReadParts: string[] }
 >
 
 const BODY = {
@@ -36,6 +38,7 @@ const BODY = {
   Parts: 'string[]',
   RemovedParts: 'string[]',
   TrackedParts: 'string[]',
+  ReadParts: 'string[]',
 } as const
 /** A version's record has to fit into an extended attribute. */
 const INFO_BYTES_MAX = 2048
@@ -49,9 +52,11 @@ export function registerNodeVolumeSources(app: FastifyInstance, m: ApiModules): 
   )
 
   app.post<P>('/shoal/node/volume-sources/:name/parts', async ({ params, body }) => {
-    const names = object<Body>(body, BODY, 'version').Parts ?? []
+    const { Parts: names = [], ReadParts } = object<Body>(body, BODY, 'version')
     checkPartNames(names.filter((name) => name !== ''))
-    return { Parts: await volumes.sources.describe((await swarmVolume(m, params.name)).name, names) }
+    return {
+      Parts: await volumes.sources.describe((await swarmVolume(m, params.name)).name, names, new Set(ReadParts)),
+    }
   })
 
   app.put<P>('/shoal/node/volume-sources/:name/:id', (request) => receiveUpload(m, request))

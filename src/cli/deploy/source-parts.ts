@@ -7,7 +7,15 @@ import type { Tree } from '../../common/directory-tree.js'
 import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import { isWithin } from '../../common/rules/mount-paths.js'
 import { isPlaceholder } from '../../common/rules/project-files.js'
-import { LISTED_FILES_MAX, listFiles, parentsOf, sizeOfDigest } from '../../common/rules/source-files.js'
+import {
+  contentDigest,
+  hasOtherBytes,
+  hasSameBytes,
+  LISTED_FILES_MAX,
+  listFiles,
+  parentsOf,
+  sizeOfDigest,
+} from '../../common/rules/source-files.js'
 import { type SentFiles, SMALL_SOURCE_BYTES, summarizeTree } from '../../common/rules/volume-source.js'
 import type { Project } from '../../compose/index.js'
 import { isBackupKeyFile } from '../backup-key-files.js'
@@ -130,6 +138,14 @@ export async function describeParts(
   // Without a complete list, each unlisted file counts as changed, and the leader compares it with the volume's.
   const all = (sent?.IsComplete || isData) && mayHaveOtherChanges ? await list('').catch(() => null) : null
   if (all) compare(all, '', 'changed')
+  // The time of a large file differs in each clone. Only tracked files are read, since the others may be a database.
+  for (const part of isData && isFullyTracked ? [...parts.values()].slice(requested) : []) {
+    const { Name, Digest, SentDigest } = part
+    if (hasSameBytes(Digest, SentDigest) || hasOtherBytes(Digest, SentDigest)) continue
+    const file = Buffer.from(source.fileName ? path : join(path, Name))
+    const entry = { name: Name, path: file, stats: lstatSync(file), target: '', type: 'file' } as const
+    parts.set(Name, { ...part, Digest: await contentDigest(entry, signal).catch(fail) })
+  }
   const others = [...parts.values()]
     .slice(requested)
     .filter(({ Name }) => ![...replaced, ...kept].some((part) => isBelow(Name, part)))

@@ -129,7 +129,7 @@ export interface CheckoutPart {
    * never sent and that git does not track, only the first are listed.
    */
   readonly Reason: 'replace' | 'follow' | 'changed'
-  /** The `fileDigest` here, and when it was sent; "" if it is or was no file. */
+  /** The `fileDigest` here, and when it was sent; "" if it is or was no file. `Digest` may be a `contentDigest` instead. */
   readonly Digest: string
   readonly SentDigest: string
   readonly IsRemoved: boolean

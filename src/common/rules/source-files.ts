@@ -15,6 +15,8 @@ export interface PartState {
   readonly Type: 'missing' | 'blocked' | 'directory' | 'text' | 'other'
   /** The `fileDigest` of a file or link; otherwise "". */
   readonly Digest: string
+  /** The `contentDigest` of a file, if it was asked for. */
+  readonly ContentDigest?: string
   readonly SizeBytes: number
 }
 
@@ -37,6 +39,15 @@ export async function fileDigest(entry: TreeEntry): Promise<string> {
   return digestText(hash, { size, mode })
 }
 
+/** Identifies a large file by its contents, so it is the same in each clone. It begins with the size, as a `fileDigest` does. */
+export async function contentDigest(entry: TreeEntry, signal?: AbortSignal): Promise<string> {
+  const hash = createHash('sha256')
+  for await (const chunk of readChunks(entry, signal)) hash.update(chunk)
+  return digestText(hash, entry.stats!).replace('-', '-sha256-')
+}
+
+export const isContentDigest = (digest: string): boolean => digest.includes('-sha256-')
+
 /** Formats a `fileDigest`. */
 export const digestText = (hash: Hash, { size, mode }: { readonly size: number; readonly mode: number }): string =>
   `${size}-${hash.digest('hex').slice(0, 24)}${size > 0 && mode & 0o100 ? 'x' : ''}`
@@ -45,6 +56,10 @@ export const sizeOfDigest = (digest: string): number => Number.parseInt(digest, 
 
 /** Compares two digests without the permission to execute, which entrypoints change. */
 export const hasSameBytes = (a: string, b: string): boolean => a.replace(/x$/, '') === b.replace(/x$/, '')
+
+/** Whether a volume's file is the one that has this digest, of either kind. */
+export const hasBytes = ({ Digest, ContentDigest = Digest }: PartState, digest: string): boolean =>
+  hasSameBytes(isContentDigest(digest) ? ContentDigest : Digest, digest)
 
 /** Whether a checkout's file is known to differ from the one that was sent. The time of a large file differs in each clone. */
 export function hasOtherBytes(digest: string, sent: string): boolean {

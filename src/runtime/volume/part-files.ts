@@ -5,7 +5,7 @@ import { chmod, copyFile, lchown, mkdir, readlink, rename, symlink, utimes } fro
 import { dirname, join } from 'node:path'
 import { decodeName, readChunks, type TreeEntry, treeDigest, walkTree } from '../../common/directory-tree.js'
 import { type Clock, syncDirectory } from '../../common/index.js'
-import { fileDigest, type PartState, parentsOf } from '../../common/rules/source-files.js'
+import { contentDigest, fileDigest, type PartState, parentsOf } from '../../common/rules/source-files.js'
 import { SMALL_SOURCE_BYTES, summarizeTree } from '../../common/rules/volume-source.js'
 import { copyTree } from '../copy-tree.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
@@ -25,7 +25,7 @@ export function findPart(root: string, part: string): { name: string; stats: Sta
 }
 
 /** Describes a path. The size of a directory is left to the caller. */
-export async function partState(root: string, name: string): Promise<PartState> {
+export async function partState(root: string, name: string, { readsContents = false } = {}): Promise<PartState> {
   const { stats, isBlocked } = findPart(root, name)
   if (!stats) return { Type: isBlocked ? 'blocked' : 'missing', Digest: '', SizeBytes: 0 }
   if (stats.isDirectory()) return { Type: 'directory', Digest: '', SizeBytes: 0 }
@@ -34,7 +34,8 @@ export async function partState(root: string, name: string): Promise<PartState> 
   const entry: TreeEntry = { name, path, stats, target, type: stats.isFile() ? 'file' : 'symlink' }
   let isText = stats.size <= TEXT_BYTES_MAX
   if (isText && stats.isFile()) for await (const chunk of readChunks(entry)) isText &&= !chunk.includes(0)
-  return { Type: isText ? 'text' : 'other', Digest: await fileDigest(entry), SizeBytes: stats.size }
+  const contents = readsContents && stats.isFile() && { ContentDigest: await contentDigest(entry) }
+  return { Type: isText ? 'text' : 'other', Digest: await fileDigest(entry), ...contents, SizeBytes: stats.size }
 }
 
 /** Like `partState`, with a digest for a directory too. Of a large one, sizes and times count. */

@@ -112,12 +112,12 @@ export class VolumeSources {
     })
   }
 
-  /** Describes paths below the volume's root; "" is the root. Containers may be writing, so this is only advice. */
-  describe(name: string, parts: readonly string[]): Promise<PartState[]> {
+  /** Describes paths below the volume's root; "" is the root. `read` get a `ContentDigest`. Containers may be writing, so this is only advice. */
+  describe(name: string, parts: readonly string[], read: ReadonlySet<string> = new Set()): Promise<PartState[]> {
     return this.#locked(name, async ({ root }) => {
       const states: PartState[] = []
       for (const part of parts) {
-        const state = await partState(root, part).catch(() => CHANGING)
+        const state = await partState(root, part, { readsContents: read.has(part) }).catch(() => CHANGING)
         const isDirectory = state.Type === 'directory'
         states.push(isDirectory ? { ...state, SizeBytes: await this.modules.tool.usage(join(root, part)) } : state)
       }

@@ -5,7 +5,7 @@ import type { ComposeHost, ComposeResources } from '../../../common/api/compose-
 import type { CheckoutJson, CheckoutSource, HostPathJson } from '../../../common/api/project-plan.js'
 import { conflict, ShoalError } from '../../../common/index.js'
 import { nameInCopy } from '../../../common/rules/sealed-copy.js'
-import { type PartState, walOf } from '../../../common/rules/source-files.js'
+import { isContentDigest, type PartState, walOf } from '../../../common/rules/source-files.js'
 import type { SourceContents, SourceStatus } from '../../../common/rules/volume-source.js'
 import { hostnameOf, isLostNode } from '../../objects/index.js'
 import { isRestricted } from '../../stack-policy/index.js'
@@ -93,12 +93,14 @@ async function describeParts(
   const node = names.length > 0 && !IsSent ? locateSource(view, Volume).node : null
   if (!node) return null
   const request = { nodeId: node.id, path: `${sourcePath(Volume)}/parts`, timeoutMs: COMPARE_TIMEOUT_MS }
+  const ReadParts = Parts.filter(({ Digest }) => isContentDigest(Digest)).map(({ Name }) => Name)
   const ask = async (asked: readonly string[]): Promise<(readonly [string, PartState])[]> => {
-    const answer = await askNode<{ Parts: PartState[] }>(modules, { ...request, body: { Parts: asked } }).catch(
-      ({ message }: Error) => {
-        throw conflict('volumeUnavailable', `failed to read volume ${Volume} on ${hostnameOf(node)}: ${message}`)
-      },
-    )
+    const answer = await askNode<{ Parts: PartState[] }>(modules, {
+      ...request,
+      body: { Parts: asked, ReadParts },
+    }).catch(({ message }: Error) => {
+      throw conflict('volumeUnavailable', `failed to read volume ${Volume} on ${hostnameOf(node)}: ${message}`)
+    })
     return asked.map((name, i) => [name, answer.Parts[i]!])
   }
   const states = await ask(names)

@@ -4,7 +4,14 @@ import type { CheckoutPart, CheckoutSource, PartPlan, PathPlan } from '../../../
 import { ShoalError } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
 import { isWithin } from '../../../common/rules/mount-paths.js'
-import { hasOtherBytes, hasSameBytes, type PartState, parentsOf, walOf } from '../../../common/rules/source-files.js'
+import {
+  hasBytes,
+  hasOtherBytes,
+  hasSameBytes,
+  type PartState,
+  parentsOf,
+  walOf,
+} from '../../../common/rules/source-files.js'
 import type { SourceStatus } from '../../../common/rules/volume-source.js'
 import { shellWord } from '../../../common/shell-word.js'
 import { humanSize } from '../../../common/size.js'
@@ -72,8 +79,10 @@ export function selectParts(
 }
 
 /** Whether a file differs from the one that was sent. The time of a large one counts only in the checkout that has sent it. */
-function isEdited({ facts }: PlanContext, local: CheckoutSource, { Digest, SentDigest }: CheckoutPart): boolean {
-  const status = facts.sources.get(local.Volume)
+function isEdited(context: PlanContext, local: CheckoutSource, { Name, Digest, SentDigest }: CheckoutPart): boolean {
+  const state = stateOf(context, local, Name)
+  if (state.ContentDigest && hasSameBytes(state.Digest, SentDigest)) return !hasBytes(state, Digest)
+  const status = context.facts.sources.get(local.Volume)
   const isSender = !(status instanceof ShoalError) && status?.Contents?.Version?.Origin === local.Origin
   return isSender ? !hasSameBytes(Digest, SentDigest) : hasOtherBytes(Digest, SentDigest)
 }
@@ -88,7 +97,7 @@ function isAsSent(context: PlanContext, local: CheckoutSource, { Name, SentDiges
 /** Whether the volume has what the checkout has at a path. */
 function isAsLocal(context: PlanContext, local: CheckoutSource, { Name, Digest, IsRemoved }: CheckoutPart): boolean {
   const state = stateOf(context, local, Name)
-  return IsRemoved ? state.Type === 'missing' : Digest !== '' && hasSameBytes(Digest, state.Digest)
+  return IsRemoved ? state.Type === 'missing' : Digest !== '' && hasBytes(state, Digest)
 }
 
 /**
@@ -127,10 +136,11 @@ export function planParts(
     )
   const written = parts.filter((part) => {
     const { Name, Digest, SentDigest } = part
-    const { Type, Digest: present, SizeBytes } = stateOf(context, local, Name)
+    const state = stateOf(context, local, Name)
+    const { Type, SizeBytes } = state
     if (isData && emptied.includes(part)) return SizeBytes > 0
     if (Type === 'directory') return isData && SizeBytes > 0
-    return isData && Type !== 'missing' && !hasSameBytes(present, Digest) && !hasSameBytes(present, SentDigest)
+    return isData && Type !== 'missing' && !hasBytes(state, Digest) && !hasBytes(state, SentDigest)
   })
   if (written.length > 0) {
     const bytes = written.reduce((sum, { Name }) => sum + stateOf(context, local, Name).SizeBytes, 0)
@@ -178,7 +188,7 @@ const missingFiles = (context: PlanContext, local: CheckoutSource): CheckoutPart
 const changedFiles = (context: PlanContext, local: CheckoutSource): CheckoutPart[] =>
   local.Parts.filter(
     ({ Name, Reason, Digest }) =>
-      Reason === 'changed' && Digest !== '' && !hasSameBytes(Digest, stateOf(context, local, Name).Digest),
+      Reason === 'changed' && Digest !== '' && !hasBytes(stateOf(context, local, Name), Digest),
   )
 
 /** Returns the local changes that a deploy leaves out. A missing file counts only if it is known to be deleted. */

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, utimesSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
+import { SMALL_SOURCE_BYTES } from '../../../../src/common/rules/volume-source.js'
 import { Checkout } from '../operator/checkout.js'
 import { GitCheckout } from '../operator/git-checkout.js'
 import type { Simulation } from '../simulation.js'
@@ -139,6 +140,28 @@ testOn('m1', "tracked files are deployed beside a container's, which stay", asyn
   t.regex(await repository.clone().succeed('deploy'), /lacks .\/site\/state, so the cluster keeps its own/)
   t.is(read('a', 'state'), '3,written')
 })
+
+testOn(
+  'm1',
+  'a large tracked file beside data is deployed if its contents change, whatever its time',
+  async (t, sim) => {
+    const table = (text: string): Files => ({ 'site/geo.db': text.padEnd(SMALL_SOURCE_BYTES + 1, '\0') })
+    const repository = new Repository(sim, './site:/www', table('old'))
+    const deployAt = (seconds: number): Promise<string> => {
+      const clone = repository.clone()
+      utimesSync(join(clone.directory, 'site/geo.db'), seconds, seconds)
+      return clone.succeed('deploy --data copy')
+    }
+    await deployAt(1000)
+    web(sim).files.write('/www/cache', 'written')
+    const { id } = web(sim)
+    t.notRegex(await deployAt(2000), /WARNING/)
+    t.is(web(sim).id, id)
+    repository.commit(table('new'))
+    t.notRegex(await deployAt(3000), /WARNING|Remove/)
+    t.deepEqual([web(sim).files.read('/www/geo.db')?.slice(0, 3), served(sim)], ['new', 'cache geo.db'])
+  },
+)
 
 testOn('m1', "git's last file is deleted beside a container's", async (t, sim) => {
   const repository = new Repository(sim, './site:/www', { 'site/debug': '1' })
