@@ -1,29 +1,19 @@
 // Creates a lab from its specification, or changes a lab to match one.
 import { spawn } from 'node:child_process'
-import { existsSync, readlinkSync } from 'node:fs'
 import type { Clock } from '../common/clock.js'
 import { conflict } from '../common/errors.js'
 import { SHOAL } from './binaries.js'
 import { declareLinks, type FaultSpec } from './faults.js'
+import { imagesToCopy, loadImages, loadMissedImages, loadWebImage, type SourceEngine } from './images.js'
 import { Lab } from './lab.js'
 import { checkKernelSupport } from './links.js'
-import { diffHosts, type LabHost, type LabPlan, labSocket } from './plan.js'
+import { diffHosts, type LabPlan } from './plan.js'
 import { checkMachine, checkSubnet } from './preflight.js'
 import { isAlive } from './record.js'
 import { applySimulated, startSimulated } from './simulated.js'
 import { formSwarm, leaveSwarm, waitForSwarm } from './swarm.js'
 import { settleAll } from './wait.js'
-import {
-  checkStacks,
-  configureGateway,
-  createSecrets,
-  deployStacks,
-  imagesToCopy,
-  loadImages,
-  loadWebImage,
-  removeStacks,
-  type SourceEngine,
-} from './workloads.js'
+import { checkStacks, configureGateway, createSecrets, deployStacks, removeStacks } from './workloads.js'
 
 /** What a command needs from its caller. */
 export interface CommandContext {
@@ -39,14 +29,6 @@ export interface CommandContext {
 export interface Desired {
   readonly plan: LabPlan
   readonly links: readonly FaultSpec[]
-}
-
-/** The manager behind the lab's socket. */
-export function currentManager(lab: Lab): LabHost {
-  const link = labSocket(lab.plan.name)
-  const host = lab.plan.hosts.find((h) => existsSync(link) && h.socket === readlinkSync(link) && lab.isResponsive(h))
-  if (!host) throw conflict('noManager', `no manager of lab "${lab.plan.name}" is up: start one`)
-  return host
 }
 
 /** Removes a lab whose `up` was killed. Returns whether there was one. */
@@ -81,7 +63,7 @@ export async function createLab(
   await checkMachine(plan, plan.hosts, session)
   await checkKernelSupport(links)
   await checkStacks(plan)
-  await imagesToCopy(plan.images ?? [], session.sourceEngine, null)
+  await imagesToCopy(plan.images ?? [], session.sourceEngine)
   const cancelCleanUp = cleanUpOnExit(plan.name)
   try {
     const lab = await Lab.create({ plan, engine: { path: engine, flags: [] }, isIncomplete: true }, clock, print)
@@ -89,7 +71,7 @@ export async function createLab(
       try {
         await settleAll([loadWebImage(plan.hosts), ...(plan.swarm ? [formSwarm(lab, plan, print)] : [])])
         await applySimulated(lab, print)
-        if (plan.images?.length) await loadImages(currentManager(lab), plan.images, session.sourceEngine, print)
+        if (plan.images?.length) await loadImages(lab, plan.images, session)
         await lab.changeFaults((faults) => declareLinks(faults, links, plan.hosts))
         onFormed()
       } catch (e) {
@@ -139,6 +121,7 @@ export async function updateLab(lab: Lab, { plan, links }: Desired, session: Com
   await lab.replan({ ...plan, hosts, stacks: { ...before.stacks, ...plan.stacks } })
   await lab.resume(plan.hosts)
   await startSimulated(before, lab.clock)
+  await loadMissedImages(lab, plan.hosts, session.warn)
   for (const host of added) print(`added ${host.name}`)
   // The swarm may need them for its quorum.
   await lab.resume(removed.filter((h) => h.role === 'manager')).catch((e: Error) => session.warn(e.message))
@@ -163,7 +146,7 @@ export async function updateLab(lab: Lab, { plan, links }: Desired, session: Com
 
   await lab.changeFaults((faults) => declareLinks(faults, links, plan.hosts))
   await loadWebImage(plan.hosts)
-  if (plan.images?.length) await loadImages(currentManager(lab), plan.images, session.sourceEngine, print)
+  if (plan.images?.length) await loadImages(lab, plan.images, session)
   await configureGateway(plan, before, print)
   await createSecrets(plan, print)
   await deployStacks(lab)

@@ -6,17 +6,20 @@ import { resolve } from 'node:path'
 import { systemClock } from '../common/clock.js'
 import { conflict, invalid, notFound } from '../common/errors.js'
 import { parseHostPort } from '../common/host-port.js'
-import { type CommandContext, createLab, currentManager, removeIfAbandoned, updateLab } from './apply.js'
+import { type CommandContext, createLab, removeIfAbandoned, updateLab } from './apply.js'
 import { enginePath, SHOALD, shoalCommand } from './binaries.js'
+import { DEFAULT_NAME, labNames } from './choice.js'
 import { execCgroup } from './exec-cgroup.js'
 import { addFault, checkEndpoints, type FaultSpec, healBetween } from './faults.js'
 import type { LabFile } from './file.js'
 import { createCgroup } from './host-cgroup.js'
+import { loadImages, loadMissedImages, loadWebImage, looksLikeFile } from './images.js'
 import { processesIn, removeCgroup } from './kernel.js'
 import { Lab, requireRoot } from './lab.js'
 import { checkKernelSupport } from './links.js'
 import { checkSameNetwork } from './nat.js'
 import { type HostSpec, type LabHost, labSocket, numberedHosts, parseSubnet, planSpec, SIMULATED } from './plan.js'
+import { waitForPorts } from './port-check.js'
 import { checkMachine, checkSubnet, DEFAULT_SUBNET, freeSubnet } from './preflight.js'
 import { ENTER, hostSteps } from './processes.js'
 import { serveRegistry } from './registry.js'
@@ -29,7 +32,7 @@ import {
   waitForSimulated,
 } from './simulated.js'
 import { checkNotRestoring, deleteSnapshot, readSnapshot, restoreSnapshot, saveSnapshot } from './snapshots.js'
-import { effectText, endpointsText, listLines, raftLines } from './status.js'
+import { effectText, endpointsText, labLines, listLines, raftLines, withTime } from './status.js'
 import { canRecover, formSwarm, leaveSwarm, waitForSwarm } from './swarm.js'
 import {
   defaultRole,
@@ -43,7 +46,6 @@ import {
   parseRole,
 } from './values.js'
 import { WEB_IMAGE } from './web-image.js'
-import { loadImages, loadWebImage, looksLikeFile } from './workloads.js'
 
 type Print = (line: string) => void
 
@@ -56,9 +58,9 @@ export interface Contexts {
   check(lab: string, socket: string): void
   /** Returns the context's name. */
   create(lab: string, socket: string): string
+  remove(lab: string, socket: string): void
 }
 
-const DEFAULT_NAME = 'lab'
 const WATCH_INTERVAL_MS = 250
 
 const open = (name: string): Lab => Lab.open(name, systemClock)
@@ -183,9 +185,9 @@ const unattended = (print: Print): Terminal => ({
   sourceEngine: () => Promise.reject(notFound('noEngine', 'no engine to copy images from: give archives')),
 })
 
-/** A command for this lab, as the user would type it. */
+/** A command for this lab, as the user would type it. Beside other labs it needs the name, whatever the context is. */
 const labCommand = (words: string, name: string): string =>
-  `${shoalCommand()} lab ${words}${name === DEFAULT_NAME ? '' : ` --name ${name}`}`
+  `${shoalCommand()} lab ${words}${name === DEFAULT_NAME && labNames().length === 1 ? '' : ` --name ${name}`}`
 
 function printNextSteps({ plan }: Lab, context: string | undefined, print: Print): void {
   const shoal = shoalCommand()
@@ -217,12 +219,21 @@ export async function ls(name: string, print: Print): Promise<void> {
   for (const line of await listLines(open(name))) print(line)
 }
 
+/** Prints all labs. `current` is that of the current context. */
+export function lsAll(current: string | null, print: Print): void {
+  for (const line of labLines(labNames(), current, systemClock)) print(line)
+}
+
 /** Calls `show` with the managers' states, and with `follow` again whenever they change. */
-export async function watch(name: string, follow: boolean, show: (lines: readonly string[]) => void): Promise<void> {
+export async function watch(
+  name: string,
+  { follow, showsTime }: { readonly follow: boolean; readonly showsTime: boolean },
+  show: (lines: readonly string[]) => void,
+): Promise<void> {
   const lab = open(name)
   for (let shown = ''; ; lab.reload()) {
     const lines = await raftLines(lab)
-    if (lines.join() !== shown) show(lines)
+    if (lines.join() !== shown) show(showsTime ? withTime(lines, systemClock.now()) : lines)
     if (!follow) return
     shown = lines.join()
     await systemClock.sleep(WATCH_INTERVAL_MS)
@@ -241,8 +252,12 @@ const exitStatus = (child: ChildProcess): Promise<number> =>
     child.on('exit', (code, signal) => done(signal ? 128 + constants.signals[signal] : (code ?? 1)))
   })
 
-/** Runs a command on a host. Resolves with its exit status. A lab without a host `client` has one on its switch. */
-export async function exec(name: string, hostName: string, command: readonly string[], warn: Print): Promise<number> {
+/**
+ * Runs a command on a host, or without one the user's shell. Resolves with its exit status. A lab without a host `client`
+ * has one on its switch.
+ */
+export async function exec(name: string, hostName: string, words: readonly string[], warn: Print): Promise<number> {
+  const command = words.length > 0 ? words : [process.env.SHELL || '/bin/sh']
   const lab = openRunning(name)
   const { plan } = lab
   const host = hostName === 'client' && !plan.hosts.some((h) => h.name === 'client') ? null : lab.host(hostName)
@@ -281,7 +296,7 @@ export function logs(
   return exitStatus(spawn('tail', [...flags, log], { stdio: ['ignore', 'inherit', 'inherit'] }))
 }
 
-/** Copies images of the machine's engine, or archives, to a manager or to the given host. */
+/** Copies images of the machine's engine, or archives, to all hosts or to the given one. */
 export async function load(
   name: string,
   images: readonly string[],
@@ -294,9 +309,11 @@ export async function load(
     if (looksLikeFile(image)) throw notFound('noSuchFile', `cannot load ${image}: no such file`)
     return image
   })
-  const target = host === undefined ? currentManager(lab) : lab.host(host)
-  if (!lab.isResponsive(target)) throw conflict('hostDown', `host ${target.name} is down`)
-  await loadImages(target, resolved, terminal.sourceEngine, terminal.print)
+  if (host !== undefined) return loadImages(lab, resolved, { ...terminal, only: lab.host(host) })
+  await lab.exclusive(() => loadImages(lab, resolved, terminal))
+  const down = lab.plan.hosts.filter((h) => !lab.isResponsive(h)).map((h) => h.name)
+  if (down.length > 0)
+    terminal.print(`hosts that are down or frozen get the images when they return: ${down.join(', ')}`)
 }
 
 // -------------------------------------------------------------------------------------------------- hosts
@@ -332,6 +349,7 @@ export async function add(name: string, hostName: string, f: AddFlags, terminal:
       await lab.replan(before)
       throw e
     }
+    await loadMissedImages(lab, [host], terminal.warn)
     terminal.print(`${host.name} answers at ${host.address}`)
     if (joins) await formSwarm(lab, before, terminal.print, host)
   })
@@ -392,6 +410,7 @@ export async function start(name: string, host: string, print: Print): Promise<v
   if (!lab.isRunning) requireOutsideExec('start')
   if (!lab.isRunning && lab.plan.internet) await checkSubnet(lab.plan)
   await lab.start(lab.host(host))
+  await loadMissedImages(lab, [lab.host(host)], print)
   print(`${host} answers`)
 }
 
@@ -399,11 +418,14 @@ export async function start(name: string, host: string, print: Print): Promise<v
 const awaitSwarm = (lab: Lab, hosts: readonly LabHost[], terminal: Terminal): Promise<void> =>
   waitForSwarm(lab, hosts).catch((e: Error) => terminal.warn(e.message))
 
-/** The same for all hosts, and for the simulated workers if they are on. */
-async function awaitLab(lab: Lab, terminal: Terminal): Promise<void> {
+/** The same for all hosts, for the simulated workers if they are on, and for the published ports that were `served`. */
+async function awaitLab(lab: Lab, terminal: Terminal, served: readonly string[] = []): Promise<void> {
+  await loadMissedImages(lab, lab.plan.hosts, terminal.warn)
   await awaitSwarm(lab, lab.plan.hosts, terminal)
-  if (simulatorPids(lab.plan).length > 0 && canRecover(lab))
-    await waitForSimulated(lab.plan, lab.clock).catch((e: Error) => terminal.warn(e.message))
+  if (!canRecover(lab)) return
+  const warn = (e: Error): void => terminal.warn(e.message)
+  if (simulatorPids(lab.plan).length > 0) await waitForSimulated(lab.plan, lab.clock).catch(warn)
+  await waitForPorts(lab, served).catch(warn)
 }
 
 /** Starts all hosts that are not up, also after a reboot of the machine. */
@@ -450,6 +472,7 @@ export async function restart(
       await lab.respecify(before) // so that `lab start` brings the host back
       throw e
     })
+    await loadMissedImages(lab, [before], terminal.warn)
     await awaitSwarm(lab, [before], terminal)
   })
   terminal.print(`${hostName} answers`)
@@ -466,6 +489,7 @@ export async function thaw(name: string, host: string, print: Print): Promise<vo
   const lab = openRunning(name)
   if (!lab.isPoweredOn(lab.host(host))) throw conflict('hostDown', `host ${host} is down`)
   await lab.thaw(lab.host(host))
+  await loadMissedImages(lab, [lab.host(host)], print)
   print(`${host} is thawed`)
 }
 
@@ -526,7 +550,9 @@ export async function changeAddress(name: string, site: string, print: Print): P
 export async function heal(name: string, print: Print): Promise<void> {
   const lab = open(name)
   await lab.heal()
-  for (const host of lab.plan.hosts) if (lab.isFrozen(host)) await lab.thaw(host)
+  const frozen = lab.plan.hosts.filter((h) => lab.isFrozen(h))
+  for (const host of frozen) await lab.thaw(host)
+  await loadMissedImages(lab, frozen, print)
   print('all hosts reach each other')
 }
 
@@ -555,7 +581,7 @@ export async function save(name: string, snapshot: string, replace: boolean, ter
   const lab = open(name)
   await lab.exclusive(async () => {
     await saveSnapshot(lab, snapshot, { replace })
-    await awaitLab(lab, terminal)
+    await awaitLab(lab, terminal, readSnapshot(lab.plan, snapshot).servedPorts)
   })
   terminal.print(`saved snapshot "${snapshot}"`)
 }
@@ -564,7 +590,7 @@ export async function restore(name: string, snapshot: string, terminal: Terminal
   requireOutsideExec('restore')
   const lab = open(name)
   await lab.exclusive(async () => {
-    const { plan } = readSnapshot(lab.plan, snapshot)
+    const { plan, servedPorts } = readSnapshot(lab.plan, snapshot)
     if (plan.internet) await checkSubnet(plan)
     await checkMachine(
       plan,
@@ -572,7 +598,7 @@ export async function restore(name: string, snapshot: string, terminal: Terminal
       { ...terminal, before: lab.plan },
     )
     await restoreSnapshot(lab, snapshot)
-    await awaitLab(lab, terminal)
+    await awaitLab(lab, terminal, servedPorts)
   })
   terminal.print(`restored snapshot "${snapshot}"`)
 }

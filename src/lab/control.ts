@@ -1,9 +1,8 @@
 import { realpathSync, watch } from 'node:fs'
-import { relative } from 'node:path'
 import { systemClock } from '../common/clock.js'
+import { labOfEngine } from './choice.js'
 import * as commands from './commands.js'
 import { Lab } from './lab.js'
-import { LABS_DIR } from './plan.js'
 import { RECORD } from './record.js'
 import { effectText, endpointsText } from './status.js'
 
@@ -20,8 +19,8 @@ export class LabControl {
   /** Null unless the socket is that of a host of a lab, or a link to one. */
   static forSocket(path: string): LabControl | null {
     const socket = realpathSync(path)
-    const name = relative(LABS_DIR, socket).split('/')[0]!
-    const lab = name === '..' ? null : Lab.find(name, systemClock)
+    const name = labOfEngine(`unix://${socket}`)
+    const lab = name === null ? null : Lab.find(name, systemClock)
     return lab?.plan.hosts.some((h) => h.socket === socket) ? new LabControl(lab, `unix://${socket}`) : null
   }
 

@@ -38,6 +38,6 @@ export async function showHttps(lab: Lab, print: (line: string) => void): Promis
   for (const host of managers) {
     const command = [process.execPath, '-e', CLIENT, host.address, DEMO_DOMAIN, root]
     const serial = await until(`${host.name} serves HTTPS`, clock, () => lab.inNetns(lab.plan.switchNetns, command))
-    print(`    https://${DEMO_DOMAIN}/ on ${host.name}: certificate ${serial.trim()}`)
+    print(`    ${host.name} serves ${DEMO_DOMAIN} with the certificate ${serial.trim()}`)
   }
 }

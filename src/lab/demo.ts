@@ -1,4 +1,5 @@
-import { existsSync } from 'node:fs'
+import { Agent, get } from 'node:http'
+import { text } from 'node:stream/consumers'
 import type { NodeJson } from '../common/api/node.js'
 import type { ServiceJson } from '../common/api/service.js'
 import type { TaskJson } from '../common/api/task.js'
@@ -6,18 +7,24 @@ import { systemClock as clock } from '../common/clock.js'
 import { ShoalError } from '../common/errors.js'
 import { call } from './api-client.js'
 import { onPath, SHOALD, shoalCommand } from './binaries.js'
+import type { Contexts } from './commands.js'
 import { FailoverDemo } from './demo-failover.js'
 import { DEMO_DOMAIN, showHttps } from './demo-https.js'
+import { loadWebImage } from './images.js'
 import { Lab } from './lab.js'
-import { httpUrl, type LabHost, labDir } from './plan.js'
+import { httpUrl, type LabHost, type LabPlan, labSocket, numberedHosts, planSpec } from './plan.js'
 import { ProbeClient } from './probe-client.js'
 import { lastLines } from './processes.js'
-import { formSwarm } from './swarm.js'
+import { firstFreePort } from './publish.js'
+import { formSwarm, waitForSwarm } from './swarm.js'
+import { listenText } from './values.js'
 import { until as waitUntil } from './wait.js'
 import { WEB_IMAGE } from './web-image.js'
-import { loadWebImage } from './workloads.js'
 
 const PORT = 8080
+/** The first port that is tried on the machine. The labs of the manual publish 8080, and can run at the same time. */
+const MACHINE_PORT = 8090
+const MACHINE_PORT_COUNT = 100
 /** How much of each daemon's log a failure prints. A stack trace has to fit. */
 const LOG_LINES = 25
 
@@ -31,9 +38,21 @@ export interface DemoOptions {
   readonly once: boolean
   /** Starts a dashboard for the engine with that socket, which runs until the process ends. Resolves with its link. */
   readonly serveDashboard: (socket: string) => Promise<string>
+  readonly contexts: Contexts
 }
 
 type Print = (line: string) => void
+
+/** The plan of `lab up --swarm`, with the page's port published on a free one of the machine. */
+export async function demoPlan({
+  name,
+  subnet,
+  ipv6Only,
+}: Pick<DemoOptions, 'name' | 'subnet' | 'ipv6Only'>): Promise<LabPlan> {
+  const page = await firstFreePort({ address: '127.0.0.1', port: MACHINE_PORT, labPort: PORT }, MACHINE_PORT_COUNT)
+  const hosts = numberedHosts({ managers: 3, workers: 2 })
+  return planSpec({ name, subnet, ipv6Only, hosts, isolated: true, swarm: true, publish: [page] })
+}
 
 /**
  * Shows the cluster at work: five hosts, three of them managers, run a web service and lose a manager and a worker.
@@ -45,27 +64,21 @@ export async function demo(options: DemoOptions, print: Print): Promise<boolean>
   const stopped = new Promise<true>((resolve) => {
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => resolve(true))
   })
-  const lab = steps.run('lab: five hosts on a switch, a registry beside them', () =>
-    Lab.up(
-      {
-        name: options.name,
-        managers: 3,
-        workers: 2,
-        subnet: options.subnet,
-        ipv6Only: options.ipv6Only,
-        engine: SHOALD,
-        engineFlags: [],
-      },
-      clock,
-      (l) => print(`    ${l}`),
-    ),
-  )
+  const { name, contexts } = options
+  const lab = steps.run('lab: five hosts on a switch, a registry beside them', async () => {
+    if (!options.once) contexts.check(name, labSocket(name))
+    const initial = { plan: await demoPlan(options), engine: { path: SHOALD, flags: [] } }
+    return Lab.create(initial, clock, (line) => print(`    ${line}`))
+  })
   const job = lab.then((l) => new Demo(l, steps, print).run(options))
   const takeDown = async (): Promise<void> => {
     print('\ntaking the lab down')
-    // A lab that is still being created fails when its parts are removed, and then removes itself.
-    if (existsSync(labDir(options.name))) await Lab.open(options.name, clock).down()
-    await lab.catch(() => {})
+    // A lab that is still being created fails when its parts are removed, and then removes itself. After a `lab down`,
+    // another lab may have the name.
+    const found = Lab.find(name, clock)
+    if (found?.record.creator?.pid === process.pid) await found.down()
+    await lab.then((l) => l.down()).catch(() => {})
+    if (!Lab.find(name, clock)) contexts.remove(name, labSocket(name))
   }
   try {
     if (await Promise.race([job, stopped])) {
@@ -128,20 +141,22 @@ class Demo {
     this.#client = new ProbeClient(lab.plan.switchNetns)
   }
 
-  async run({ once, serveDashboard }: DemoOptions): Promise<void> {
+  async run({ once, serveDashboard, contexts }: DemoOptions): Promise<void> {
     try {
       await this.steps.run(
         `image: a web page and its server, loaded as ${WEB_IMAGE} and pushed as ${this.#image}`,
         () => this.#push(),
       )
       await this.steps.run('swarm: m1 makes it, m2 m3 join as managers, w1 w2 as workers', () => this.#swarm())
+      const { name } = this.lab.plan
+      const context = once ? null : contexts.create(name, labSocket(name))
       const link = once ? null : await serveDashboard(this.#m1.socket)
       if (link) this.print(`\nWatch the next steps in the dashboard: ${link}`)
       const first = await this.steps.run(
         `service: web, 4 tasks on the overlay network "front", published on port ${PORT}`,
         () => this.#service(),
       )
-      await this.steps.run('page: fetched from all five hosts', () => this.#page())
+      await this.steps.run('page: fetched from all five hosts, and from this machine', () => this.#page())
       await this.steps.run(`https: the managers serve ${DEMO_DOMAIN}, with a certificate of the internal CA`, () =>
         showHttps(this.lab, this.print),
       )
@@ -167,8 +182,10 @@ class Demo {
         await this.steps.run('failover: "shoal volume failover app.group" makes the standby the home of both', () =>
           failover.failOver(apiHost, home),
         )
-      await this.steps.run('the cluster now', () => this.#showNodes(apiHost))
-      if (link) this.#printNextSteps(leader, apiHost, link)
+      await this.steps.run(`recovery: ${leader.name} and ${worker.name} are switched on again`, () =>
+        this.#recover([leader, worker], apiHost),
+      )
+      if (context && link) this.#printNextSteps(context, link)
     } finally {
       await this.#client.stop()
     }
@@ -229,11 +246,24 @@ class Demo {
     )
   }
 
+  /** The page's address on the machine, which has no route to the hosts. */
+  get #pageUrl(): string {
+    return `http://${listenText(this.lab.plan.publish![0]!)}/`
+  }
+
+  #waitUntilPublished(): Promise<true> {
+    return until(`${this.#pageUrl} serves the page`, async () =>
+      (await fetchPage(this.#pageUrl)).includes('It swims') ? true : null,
+    )
+  }
+
   async #page(): Promise<void> {
     for (const h of this.#hosts) {
       await this.#waitUntilServed(h)
-      this.print(`    ${httpUrl(h, PORT)} on ${h.name}: It swims`)
+      this.print(`    ${h.name} (${h.address}): It swims`)
     }
+    await this.#waitUntilPublished()
+    this.print(`    ${this.#pageUrl}: It swims`)
     const who = new Set<string>()
     for (let i = 0; i < 40; i++) who.add((await this.#fetch(this.#hosts[i % 5]!, '/cgi-bin/who')).trim())
     this.print(`    40 requests were answered by ${who.size} tasks`)
@@ -297,6 +327,15 @@ class Demo {
     await this.#waitUntilServed(apiHost)
   }
 
+  async #recover(hosts: readonly LabHost[], apiHost: LabHost): Promise<void> {
+    // The dashboard may have switched one on.
+    this.lab.reload()
+    await this.lab.resume(hosts)
+    await waitForSwarm(this.lab, hosts)
+    await this.#waitUntilPublished()
+    await this.#showNodes(apiHost)
+  }
+
   async #showNodes(apiHost: LabHost): Promise<void> {
     const nodes = await nodesOf(apiHost)
     for (const n of nodes.sort((a, b) => (a.Description.Hostname < b.Description.Hostname ? -1 : 1))) {
@@ -322,22 +361,29 @@ class Demo {
       this.print(`    ${node.padEnd(4)} ${slots.sort((a, b) => a.localeCompare(b, 'en', { numeric: true })).join(' ')}`)
   }
 
-  #printNextSteps(leader: LabHost, apiHost: LabHost, link: string): void {
+  #printNextSteps(context: string, link: string): void {
     const shoal = shoalCommand()
     const docker = onPath('docker') ? 'docker' : shoal
-    const lab = this.lab.plan.name
     this.print(`
-The cluster stays up. Go on by hand:
-    ${shoal} -H unix://${apiHost.socket} node ls
-    ${shoal} -H unix://${apiHost.socket} service ps web
-    ${shoal} -H unix://${apiHost.socket} domain ls
-    ${docker} -H unix://${apiHost.socket} service scale web=20
-    ${shoal} lab ls --name ${lab}
-    ${shoal} lab start ${leader.name} --name ${lab}
+The cluster stays up, with its page at ${this.#pageUrl}
+Go on in another terminal, as root:
+    ${shoal} context use ${context}
+    ${shoal} node ls
+    ${shoal} service ps web
+    ${docker} service scale web=20
+    ${shoal} lab ls
+    ${shoal} lab kill w1
 
 Or open the dashboard: ${link}`)
   }
 }
+
+/** Fetches a page from the machine's own network namespace, without a proxy. */
+const fetchPage = (url: string): Promise<string> =>
+  new Promise((resolve, reject) => {
+    const options = { agent: new Agent(), signal: AbortSignal.timeout(5000) }
+    get(url, options, (response) => resolve(text(response))).on('error', reject)
+  })
 
 const nodesOf = (h: LabHost) => call<NodeJson[]>(h.socket, 'GET', '/nodes', { timeoutMs: 5000 })
 

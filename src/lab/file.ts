@@ -9,6 +9,7 @@ import { DocumentPath, isMapping, type Mapping, readDocuments, shown, substitute
 import { enginePath } from './binaries.js'
 import { checkEndpoints, type FaultSpec } from './faults.js'
 import { isOwnPath, OWN_DIRS } from './host-mounts.js'
+import { looksLikeFile } from './images.js'
 import { checkWholeSites } from './nat.js'
 import {
   checkLabName,
@@ -37,7 +38,6 @@ import {
   parseRole,
   publishText,
 } from './values.js'
-import { looksLikeFile } from './workloads.js'
 
 const FILE_BYTES_MAX = 1 << 20
 const TOP_KEYS = [

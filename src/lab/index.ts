@@ -1,5 +1,6 @@
 export { call } from './api-client.js'
 export { SHOAL, SHOALD } from './binaries.js'
+export { chooseLab, labNames, labOfEngine } from './choice.js'
 export * as commands from './commands.js'
 export { LabControl } from './control.js'
 export { demo } from './demo.js'

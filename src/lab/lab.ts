@@ -5,6 +5,7 @@ import type { Clock } from '../common/clock.js'
 import { conflict, forbidden, invalid, notFound } from '../common/errors.js'
 import { Mutex } from '../common/mutex.js'
 import { shoalCommand } from './binaries.js'
+import { labNames } from './choice.js'
 import { killExecs } from './exec-cgroup.js'
 import { addFault, directions, type Fault, pruneFaults } from './faults.js'
 import { freezeHost, thawHost } from './host-cgroup.js'
@@ -112,8 +113,10 @@ export class Lab {
 
   static open(name: string, clock: Clock): Lab {
     const lab = Lab.find(name, clock)
-    if (!lab) throw notFound('noSuchLab', `no lab "${name}"; make one with: ${shoalCommand()} lab up --name ${name}`)
-    return lab
+    if (lab) return lab
+    const others = labNames()
+    const choose = others.length > 0 ? `choose one of ${others.join(', ')} with --name, or ` : ''
+    throw notFound('noSuchLab', `no lab "${name}"; ${choose}make one with: ${shoalCommand()} lab up --name ${name}`)
   }
 
   /** Creates the network, the registry and the daemons. If anything fails, everything is removed again. */

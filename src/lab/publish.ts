@@ -42,6 +42,17 @@ export async function listenOnMachine(p: PublishedPort): Promise<number> {
   }
 }
 
+/** Returns the first of `count` ports from that of `p` on that is free on the machine. @throws conflict if none is */
+export async function firstFreePort(p: PublishedPort, count: number): Promise<PublishedPort> {
+  try {
+    closeSync(await listenOnMachine(p))
+    return p
+  } catch (e) {
+    if (count <= 1) throw e
+    return firstFreePort({ ...p, port: p.port + 1 }, count - 1)
+  }
+}
+
 /** Starts the relay of a port, unless it runs. Without a host, it tries every address that a host can have. */
 export async function publishPort(plan: LabPlan, p: PublishedPort): Promise<void> {
   if (isPublished(plan, p)) return

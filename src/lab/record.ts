@@ -42,6 +42,8 @@ export interface LabRecord {
   readonly creator?: ProcessId
   /** Whether the command that creates the lab has not finished. */
   readonly isIncomplete?: boolean
+  /** In a snapshot: the published ports that were served when it was saved. */
+  readonly servedPorts?: readonly string[]
   /** Whether the lab was created in format 1, which keeps partitions inside the hosts. */
   readonly hasHostRules?: boolean
 }

@@ -4,9 +4,11 @@ import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { conflict, invalid, notFound } from '../common/errors.js'
 import { copyTree } from '../runtime/copy-tree.js'
+import { IMAGES_DIR } from './image-store.js'
 import { run } from './kernel.js'
 import type { Lab } from './lab.js'
 import { type LabPlan, SIMULATED } from './plan.js'
+import { servedPorts } from './port-check.js'
 import { type LabRecord, readRecord, writeRecord } from './record.js'
 import { simulatorPids, startSimulated } from './simulated.js'
 import { settleAll } from './wait.js'
@@ -21,6 +23,7 @@ const diskNames = (plan: LabPlan): string[] => [
   ...plan.hosts.map((h) => h.name),
   'registry',
   'shared',
+  IMAGES_DIR,
   ...(plan.simulated ? [SIMULATED] : []),
 ]
 
@@ -92,7 +95,8 @@ export async function saveSnapshot(lab: Lab, name: string, { replace }: { readon
   // The snapshot of a stopped lab starts all hosts.
   const started = plan.hosts.filter((h) => !isRunning || lab.isUp(h)).map((h) => h.name)
   if (plan.simulated && (!isRunning || simulatorPids(plan).length > 0)) started.push(SIMULATED)
-  const state = { ...lab.record, pids: Object.fromEntries(started.map((name) => [name, { pid: 0, startTicks: 0 }])) }
+  const pids = Object.fromEntries(started.map((name) => [name, { pid: 0, startTicks: 0 }]))
+  const state = { ...lab.record, pids, servedPorts: isRunning ? await servedPorts(lab) : [] }
   const [partial, old] = [join(snapshotsDir(plan), '.partial'), replacedDir(plan, name)]
   await lab.stop()
   try {

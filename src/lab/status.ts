@@ -1,11 +1,12 @@
 // The tables of `lab ls` and `lab watch`.
 
 import type { NodeJson } from '../common/api/node.js'
+import type { Clock } from '../common/clock.js'
 import { ShoalError } from '../common/errors.js'
 import { hostOf } from '../common/host-port.js'
 import { call } from './api-client.js'
 import type { Fault } from './faults.js'
-import type { Lab } from './lab.js'
+import { Lab } from './lab.js'
 import type { LabHost } from './plan.js'
 import { simulatedStatus } from './simulated.js'
 import { listSnapshots } from './snapshots.js'
@@ -105,6 +106,35 @@ export async function listLines(lab: Lab): Promise<string[]> {
     ...(ports.length > 0 ? ['', ...table([['PUBLISHED', 'TARGET'], ...ports])] : []),
     ...(snapshots.length > 0 ? ['', 'SNAPSHOT', ...snapshots] : []),
   ]
+}
+
+function labCells(name: string, clock: Clock): string[] | null {
+  try {
+    const lab = Lab.find(name, clock)
+    if (!lab) return null
+    const { hosts, subnet } = lab.plan
+    const up = hosts.filter((h) => lab.isUp(h))
+    return [lab.isRunning ? 'running' : 'stopped', `${up.length}/${hosts.length}`, subnet]
+  } catch {
+    // The other labs are still listed, and a command for this one names the cause.
+    return ['unreadable', '-', '-']
+  }
+}
+
+/** The table of these labs. That of the current context is marked. */
+export function labLines(names: readonly string[], current: string | null, clock: Clock): string[] {
+  const rows = names.flatMap((name) => {
+    const cells = labCells(name, clock)
+    return cells ? [[name, ...cells, name === current ? '*' : '']] : []
+  })
+  return table([['NAME', 'STATE', 'HOSTS', 'SUBNET', 'CURRENT'], ...rows])
+}
+
+/** Adds a last column with a time to the tables in these lines, so that each row still has it after a `grep`. */
+export function withTime(lines: readonly string[], ms: number): string[] {
+  const width = Math.max(...lines.map((line) => line.length))
+  const time = new Date(ms).toISOString()
+  return lines.map((line, i) => line && `${line.padEnd(width)}  ${lines[i - 1] ? time : 'TIME'}`)
 }
 
 /** Each manager's own view of Raft, then the faults. */

@@ -105,7 +105,7 @@ links: [{ between: [w1, w2], rate: 500mbit, mtu: 1500 }]`)
     const flags = ['--once', '--ipv6-only', '--name', lab.name, '--subnet', lab.subnet]
     const { status, stdout } = await run(SHOAL, ['lab', 'demo', ...flags], { timeout: 800_000 })
     assert.equal(status, 0, stdout)
-    assert.match(stdout, /http:\/\/\[fd00:10:84:7::15\]:8080\/ on w2: It swims/)
+    assert.match(stdout, /w2 \(fd00:10:84:7::15\): It swims/)
   })
 } finally {
   await capture?.stop()

@@ -7,9 +7,9 @@ import test from 'ava'
 import { killAll, netnsPath, removeCgroup, startTicks, unmountBelow } from '../../src/lab/kernel.js'
 import { WEB_IMAGE } from '../../src/lab/web-image.js'
 import { bitsPerSecond, delivered } from '../lab/measure.js'
-import { LabCommand } from '../lab/support.js'
+import { LabCommand, SHOAL } from '../lab/support.js'
 import { freePort } from '../support/free-port.js'
-import { run } from '../support/run.js'
+import { run, start } from '../support/run.js'
 import { requireProgram } from '../support/skip.js'
 import { call, clock, DOCKER, Lab, type LabHost, labDir, ok, running, until, webImage } from './support.js'
 
@@ -23,8 +23,13 @@ const page = async (): Promise<string> => (await run('curl', ['-sS', '-m', '60',
 const isServed = (): Promise<boolean> => until('the port is served', 120, async () => /It swims/.test(await page()))
 const hostnames = async (): Promise<string[]> =>
   (await ok(host('m1'), 'node', 'ls', '--format', '{{.Hostname}}')).split('\n')
-const webImageId = async (name: string): Promise<string> =>
-  (await call<{ Id: string }>(host(name).socket, 'GET', `/images/${WEB_IMAGE}/json`)).Id
+const imageId = async (name: string, reference: string): Promise<string> =>
+  (await call<{ Id: string }>(host(name).socket, 'GET', `/images/${reference}/json`)).Id
+const webImageId = (name: string): Promise<string> => imageId(name, WEB_IMAGE)
+/** Saves the web image under another name, which no host keeps. */
+async function saveAs(reference: string, file: string): Promise<void> {
+  await on('m1', `docker tag ${WEB_IMAGE} ${reference}; docker save -o ${file} ${reference}; docker rmi ${reference}`)
+}
 
 function writeLabFile(hosts: string, more = ''): void {
   const text = `subnet: ${command.subnet}\npublish: ['${port}:8080']\nshared: [/mnt/nfs, 'source:/srv/source']\nhosts:\n${hosts}\n${more}`
@@ -52,6 +57,24 @@ test.serial('the context reaches the swarm, whose nodes have the labels, limits 
   t.is(await ok(host('w1'), 'info', '-f', '{{.NCPU}} {{.MemTotal}} {{.LiveRestoreEnabled}}'), `1 ${2 ** 30} true`)
   t.regex(await command.ok('ls'), /^m1 +10.93.52.11 +manager +up +\d+ +unix:\S+ +a +leader$/m)
   t.regex(await command.ok('logs', 'w1'), /API listens/)
+})
+
+test.serial('commands without --name act on the lab of the context, except down', async (t) => {
+  const env = { ...command.env, DOCKER_HOST: '', DOCKER_CONTEXT: command.name, SHELL: '/bin/sh' }
+  const shoal = async (script: string): Promise<string> => {
+    const { stdout, stderr } = await run('sh', ['-c', script, SHOAL], { env })
+    return stdout + stderr
+  }
+  t.regex(await shoal('$0 lab ls'), /^m1 +10.93.52.11 /m)
+  t.regex(await shoal('$0 lab ls --all'), /^labfile +running +2\/2 +10.93.52 +\*$/m)
+  t.is(await shoal('echo hostname | $0 lab exec w1'), 'w1\n', 'without a command, exec runs a shell')
+  // A failure must not remove the machine's lab "lab".
+  if (!existsSync(labDir('lab'))) t.regex(await shoal('$0 lab down'), /add --name labfile or --name lab$/m)
+  const watch = start(SHOAL, ['lab', 'watch'], { env })
+  const [first] = await once(watch.running.stdout!, 'data')
+  watch.running.kill()
+  await watch.done
+  t.regex(String(first), /^HOST .* LEADER +TIME\nm1 +up +leader .* \d{4}-\d\d-\d\dT[\d:.]+Z\n/)
 })
 
 test.serial("/srv is a host's own, for commands and for containers; shared directories are not", async (t) => {
@@ -103,10 +126,12 @@ test.serial(
     const stacks = `stacks: { app: { file: stack.yaml, environment: { IMAGE: '${image}' } } }\nsecrets: { key: { random: true } }`
     const w1 = '  w1: { site: b, labels: { disk: hdd }, cpus: 0.9, memory: 1g }\n'
     const daemon = command.daemonPid('w1')
-    writeLabFile(`${M1}${w1}  w2: {}`, stacks)
+    await saveAs('localhost/listed', 'listed.tar')
+    writeLabFile(`${M1}${w1}  w2: {}`, `${stacks}\nimages: [listed.tar]`)
     await command.ok('up', '--file', 'lab.yaml')
     t.deepEqual(await hostnames(), ['m1', 'w1', 'w2'])
     t.is(await webImageId('w2'), await webImageId('m1'))
+    for (const name of ['m1', 'w1', 'w2']) t.is(await imageId(name, 'localhost/listed'), await webImageId('m1'))
     t.is(await ok(host('m1'), 'node', 'inspect', '-f', '{{json .Spec.Labels}}', 'w1'), '{"disk":"hdd","site":"b"}')
     t.is(await ok(host('m1'), 'secret', 'ls', '--format', '{{.Name}}'), 'key')
     t.is(command.daemonPid('w1'), daemon)
@@ -132,13 +157,17 @@ test.serial('the port is served while the host that it used is off; hosts that s
   await command.ok('add', 'w2', '--label', 'disk=nvme')
   t.is(await ok(host('m1'), 'node', 'inspect', '-f', '{{.Spec.Labels.disk}}', 'w2'), 'nvme')
   t.is(await webImageId('w2'), await webImageId('m1'))
+  t.is(await imageId('w2', 'localhost/listed'), await webImageId('m1'))
   await command.ok('kill', 'w2')
+  await saveAs('localhost/late', 'late.tar')
+  t.regex(await command.ok('load', 'late.tar'), /on 2 hosts\n.* when they return: w2$/)
   t.regex(await command.refused('exec', 'w2', 'shoal', 'ps'), /host w2 is off; start it with: .* lab start w2 --name /)
   t.is(await command.refused('exec', 'm1', 'false'), '')
   await command.ok('kill', 'm1')
   t.regex(await page(), /It swims/)
   await Promise.all(['m1', 'w2'].map((name) => command.ok('start', name)))
   t.notRegex(await command.ok('ls'), /down/)
+  t.is(await imageId('w2', 'localhost/late'), await webImageId('m1'))
   await command.ok('rm', 'w2')
   t.deepEqual(await hostnames(), ['m1', 'w1'])
   t.regex(await on('client', 'curl -sS -m 60 http://w1:8080/'), /It swims/)
@@ -169,12 +198,14 @@ test.serial('a frozen host does not answer; a new daemon takes over the containe
 test.serial('a snapshot brings back files, objects and faults; the lab starts after a reboot', async (t) => {
   await command.ok('link', 'a', 'b', '--rate', '100mbit')
   await command.ok('save', 'one')
+  t.regex(await page(), /It swims/)
   t.regex(await command.refused('save', 'one'), /exists already/)
   t.regex(await command.refused('restore', 'two'), /its snapshots are one$/)
   await on('w1', 'rm /srv/labfile /mnt/nfs/file')
   await ok(host('m1'), 'stack', 'rm', '--detach', 'app')
   await command.ok('heal')
   await command.ok('restore', 'one')
+  t.regex(await page(), /It swims/)
   t.is(await on('w1', 'cat /srv/labfile /mnt/nfs/file'), 'w1\nboth')
   t.is(await webImageId('w1'), await webImageId('m1'))
 

@@ -1,6 +1,8 @@
 import type { EngineClient } from '../../common/api/engine-client.js'
 import type { commands as Commands } from '../../lab/index.js'
 import { type Cli, type Command, collect, confirm, Exit, pairs, unsigned } from '../command.js'
+import type { HostFlags } from '../host.js'
+import { currentLab, resolveLab } from './choice.js'
 import { labContexts } from './context.js'
 import { rerunOutsideExec } from './outside-exec.js'
 
@@ -15,12 +17,15 @@ interface Named {
 /** What the groups of subcommands share. */
 interface Scope {
   readonly cli: Cli
-  /** Adds a subcommand with --name. */
+  /** The flags that choose the engine. */
+  hostFlags(): HostFlags
+  /** Adds a subcommand with --name. Its default is `name`, or else the lab that `resolveLab` chooses. */
   named(verb: string, description: string, name?: string): Command
   print(line: string): void
   terminal(force?: boolean): Commands.Terminal
 }
 
+const NAME = ['--name <name>', "name of the lab (default: the current context's, or the only one)"] as const
 const IPV6_ONLY = ['--ipv6-only', 'give the hosts IPv6 addresses instead of IPv4 ones'] as const
 const SUBNET = ['--subnet <a.b.c>', "first three bytes of the hosts' network"] as const
 const CPUS = ['--cpus <n>', 'CPU limit of a host'] as const
@@ -30,11 +35,18 @@ const CLEAR_SCREEN = '\u001b[H\u001b[2J'
 
 export function registerLab(parent: Command, cli: Cli): void {
   const print = (line: string): void => cli.out(`${line}\n`)
+  const hostFlags = (): HostFlags => parent.parent?.opts() ?? {}
   const scope: Scope = {
     cli,
+    hostFlags,
     print,
-    named: (verb, description, name = 'lab') =>
-      parent.command(verb).description(description).option('--name <name>', 'name of the lab', name) as Command,
+    named(verb, description, name) {
+      const command = parent.command(verb).description(description) as Command
+      if (name !== undefined) return command.option(NAME[0], 'name of the lab', name)
+      return command.option(...NAME).hook('preAction', async () => {
+        command.setOptionValue('name', await resolveLab(command.opts<Partial<Named>>().name, hostFlags()))
+      })
+    },
     terminal: (force) => ({
       print,
       warn: (text) => cli.err(`WARNING: ${text}\n`),
@@ -51,7 +63,7 @@ export function registerLab(parent: Command, cli: Cli): void {
   registerLifecycle(parent, scope)
   registerHosts(scope)
   registerFaults(scope)
-  registerInspection(scope)
+  registerInspection(parent, scope)
 }
 
 /** The engine of the current context, or the default one if that context is a lab's. */
@@ -69,13 +81,14 @@ async function serveDashboard(socket: string): Promise<string> {
   return (await dashboard.serveDashboard(api, { port: 0, isReadOnly: false })).url
 }
 
-function registerLifecycle(parent: Command, { named, print, terminal }: Scope): void {
+function registerLifecycle(parent: Command, { hostFlags, named, print, terminal }: Scope): void {
   named('demo', 'Run a web service on five hosts through the failure of a manager and a worker', 'start')
     .option('--once', 'exit after the last step, with status 1 if one failed')
     .option(...SUBNET, '10.88.0')
     .option(...IPV6_ONLY)
     .action(async (o: Named & { subnet: string; ipv6Only?: boolean; once?: boolean }) => {
-      if (!(await (await lab()).demo({ ...o, once: o.once ?? false, serveDashboard }, print))) throw new Exit(1)
+      const options = { ...o, once: o.once ?? false, serveDashboard, contexts: labContexts }
+      if (!(await (await lab()).demo(options, print))) throw new Exit(1)
     })
 
   parent
@@ -104,11 +117,16 @@ function registerLifecycle(parent: Command, { named, print, terminal }: Scope): 
       (await commands()).up(o, terminal(o.force), labContexts),
     )
 
-  named('down', 'Stop and remove the lab, with its snapshots').action(async (o: Named) => {
-    const { commands, labSocket } = await lab()
-    await commands.down(o.name, print)
-    labContexts.remove(o.name, labSocket(o.name))
-  })
+  parent
+    .command('down')
+    .description('Stop and remove the lab, with its snapshots')
+    .option(NAME[0], 'name of the lab (default "lab")')
+    .action(async (o: Partial<Named>) => {
+      const { commands, labSocket } = await lab()
+      const name = await resolveLab(o.name, hostFlags(), { removes: true })
+      await commands.down(name, print)
+      labContexts.remove(name, labSocket(name))
+    })
 
   named('stop', 'Power off all hosts, and keep their files').action(async (o: Named) =>
     (await commands()).stop(o.name, print),
@@ -124,7 +142,7 @@ function registerLifecycle(parent: Command, { named, print, terminal }: Scope): 
 
   named('load', "Copy images from this machine's engine, or from archives, into the lab")
     .argument('<image-or-file...>')
-    .option('--on <host>', 'host that gets the images (default: a manager)')
+    .option('--on <host>', 'the only host that gets the images (default: all, also those added later)')
     .action(async (images: string[], o: Named & { on?: string }) =>
       (await commands()).load(o.name, images, o.on, terminal()),
     )
@@ -237,17 +255,25 @@ function registerFaults({ named, print }: Scope): void {
     )
 }
 
-function registerInspection({ cli, named, print }: Scope): void {
-  named('ls', 'List the hosts, faults, published ports and snapshots').action(async (o: Named) =>
-    (await commands()).ls(o.name, print),
-  )
+function registerInspection(parent: Command, { cli, hostFlags, named, print }: Scope): void {
+  parent
+    .command('ls')
+    .description("List a lab's hosts, faults, published ports and snapshots, or with --all the labs")
+    .option(...NAME)
+    .option('-a, --all', 'list the labs of this machine')
+    .action(async (o: Partial<Named> & { all?: boolean }) => {
+      if (!o.all) return (await commands()).ls(await resolveLab(o.name, hostFlags()), print)
+      if (o.name !== undefined) throw new Exit(1, `--all lists every lab: leave out --all or --name ${o.name}`)
+      return (await commands()).lsAll(await currentLab(hostFlags()), print)
+    })
 
   named('watch', "Show each manager's Raft role, term and commit index as they change")
     .option('--no-stream', 'print them once')
     .action(async (o: Named & { stream: boolean }) => {
       const redraws = o.stream && process.stdout.isTTY
-      await (await commands()).watch(o.name, o.stream, (lines) =>
-        cli.out(`${redraws ? CLEAR_SCREEN : ''}${lines.join('\n')}\n${o.stream && !redraws ? '\n' : ''}`),
+      const appends = o.stream && !redraws
+      await (await commands()).watch(o.name, { follow: o.stream, showsTime: appends }, (lines) =>
+        cli.out(`${redraws ? CLEAR_SCREEN : ''}${lines.join('\n')}\n${appends ? '\n' : ''}`),
       )
     })
 
@@ -263,11 +289,13 @@ function registerInspection({ cli, named, print }: Scope): void {
       throw new Exit(await (await commands()).logs(o.name, host, o))
     })
 
-  named('exec', 'Run a command on a host, with DOCKER_HOST and SHOAL_HOST set to its daemon')
+  named('exec', 'Run a command or a shell on a host, with DOCKER_HOST and SHOAL_HOST set to its daemon')
     .argument('<host>')
-    .argument('<command...>')
-    .stopAtFirstArgument('HOST COMMAND [ARG...]')
+    .argument('[command...]')
+    .stopAtFirstArgument('HOST [COMMAND] [ARG...]')
     .action(async (host: string, command: string[], o: Named) => {
+      if (/^--name(=|$)/.test(command[0] ?? ''))
+        throw new Exit(1, `--name goes before the host: lab exec --name NAME ${host}`)
       throw new Exit(await (await commands()).exec(o.name, host, command, (text) => cli.err(`WARNING: ${text}\n`)))
     })
 }
