@@ -138,6 +138,8 @@ export async function createApi(modules: ApiModules): Promise<Api> {
     logger: false,
     bodyLimit: MAX_JSON_BYTES,
     exposeHeadRoutes: false,
+    // Fastify would load its own compilers at each start.
+    schemaController: { compilersFactory: { buildValidator: refuseSchema, buildSerializer: refuseSchema } },
     // The path cannot be parsed. Fastify's own answer would have another form.
     frameworkErrors: (error, request, reply) => {
       setCommonHeaders(modules, request as FastifyRequest, reply as FastifyReply)
@@ -488,4 +490,8 @@ function rejectMalformedRequest(error: NodeJS.ErrnoException, socket: Duplex): v
   const headers = 'Connection: close\r\nContent-Type: application/json'
   if (socket.writable) socket.end(`HTTP/1.1 ${status}\r\n${headers}\r\n\r\n${JSON.stringify({ message })}\n`)
   else socket.destroy()
+}
+
+function refuseSchema(): never {
+  throw new Error('a route has a schema, but the API has no compiler for it')
 }

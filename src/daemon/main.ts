@@ -15,6 +15,7 @@ import { repairDataRoot } from './repair/index.js'
 import { isSystemdService, notifySystemd, withExtendedTimeout } from './sd-notify.js'
 import { buildInfo } from './system-info.js'
 import { tearDown } from './teardown.js'
+import { limitV8Memory } from './v8-flags.js'
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '../../..')
 
@@ -33,6 +34,7 @@ async function main(): Promise<void> {
       'needRoot',
       'shoald must run as root: it creates namespaces, mounts and network interfaces',
     )
+  limitV8Memory()
   // Some things that the daemon waits for while it starts and stops, such as the end of a shim's process, do not keep
   // Node.js running by themselves.
   keepProcessAlive()

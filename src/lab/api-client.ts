@@ -1,6 +1,9 @@
-import { request } from 'node:http'
 import type { Readable } from 'node:stream'
-import { ShoalError, stringifyJson } from '../common/index.js'
+import { ShoalError } from '../common/errors.js'
+import { stringifyJson } from '../common/exact-json.js'
+
+// An import would evaluate all exports, and so load undici.
+const { request } = process.getBuiltinModule('node:http')
 
 /**
  * Makes one call to an engine on a unix socket, with JSON both ways or a stream as body. Errors have the engine's

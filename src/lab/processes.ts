@@ -1,6 +1,6 @@
 // Starts the processes of a lab: daemons, the registry and relays.
 import { spawn } from 'node:child_process'
-import { closeSync, openSync, readFileSync } from 'node:fs'
+import { closeSync, existsSync, openSync, readFileSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Clock } from '../common/clock.js'
@@ -81,7 +81,9 @@ export const spawnDaemon = ({ plan, engine }: LabRecord, host: LabHost): number 
 
 /** Waits until a daemon answers. @throws with the end of its log if it exits */
 export async function waitForDaemon(plan: LabPlan, host: LabHost, pid: number, clock: Clock): Promise<void> {
-  const ping = (): Promise<unknown> => call(host.socket, 'GET', '/_ping', { timeoutMs: 2000 })
+  // A failed request costs CPU time that the starting daemons need.
+  const ping = async (): Promise<unknown> =>
+    existsSync(host.socket) && call(host.socket, 'GET', '/_ping', { timeoutMs: 2000 })
   await until(`the daemon of ${host.name} answers (log: ${host.log})`, clock, ping, {
     // All daemons of a lab may start at once.
     timeoutS: 60 + 3 * plan.hosts.length,

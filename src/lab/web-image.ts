@@ -2,7 +2,6 @@ import { execFileSync } from 'node:child_process'
 import { hash } from 'node:crypto'
 import { closeSync, existsSync, openSync, readFileSync, readSync } from 'node:fs'
 import { Readable } from 'node:stream'
-import { buffer } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { pack } from 'tar-stream'
 
@@ -60,7 +59,7 @@ const serverCommand = (documentRoot: string): string[] => ['httpd', '-f', '-p', 
 /** The image as an archive for `docker load`. Its times are fixed, so a host that is added later gets the same image ID. */
 export async function webArchive(): Promise<Buffer> {
   const created = new Date(0)
-  const layer = await buffer(webRootfs(undefined, DOCUMENT_ROOT, created))
+  const layer = Buffer.concat(await webRootfs(undefined, DOCUMENT_ROOT, created).toArray())
   const config = {
     created,
     os: 'linux',
@@ -80,7 +79,7 @@ export async function webArchive(): Promise<Buffer> {
   tar.entry({ name: 'config.json' }, JSON.stringify(config))
   tar.entry({ name: 'layer.tar' }, layer)
   tar.finalize()
-  return buffer(tar)
+  return Buffer.concat(await Readable.from(tar).toArray())
 }
 
 /** The changes for `docker import` that turn this file system into a web server. */
