@@ -22,7 +22,6 @@ import { type HostSpec, type LabHost, labSocket, numberedHosts, parseSubnet, pla
 import { waitForPorts } from './port-check.js'
 import { checkMachine, checkSubnet, DEFAULT_SUBNET, freeSubnet } from './preflight.js'
 import { ENTER, hostSteps } from './processes.js'
-import { serveRegistry } from './registry.js'
 import {
   applySimulated,
   killSimulated,
@@ -614,6 +613,6 @@ export async function registry(dir: string, address: string): Promise<never> {
   const { host, port = null } = parseHostPort(address) ?? {}
   if (!host || port === null)
     throw invalid('badAddress', `registry address "${address}": use ADDRESS:PORT, such as 127.0.0.1:5000`)
-  await serveRegistry(dir, host, port)
+  await (await import('./registry.js')).serveRegistry(dir, host, port)
   return new Promise<never>(() => {})
 }

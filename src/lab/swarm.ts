@@ -4,6 +4,7 @@ import type { NodeJson } from '../common/api/node.js'
 import { ShoalError, unavailable, unimplemented } from '../common/errors.js'
 import { joinHostPort } from '../common/host-port.js'
 import { call } from './api-client.js'
+import { engineVersion } from './binaries.js'
 import type { Lab } from './lab.js'
 import { type LabHost, type LabPlan, nodeLabels } from './plan.js'
 import { settleAll, until } from './wait.js'
@@ -169,11 +170,13 @@ async function joinAll(lab: Lab, manager: LabHost, hosts: readonly LabHost[], pr
     if (outcome instanceof ShoalError) throw outcome
     print(`${host.name} joined`)
   }
-  // Raft changes its membership by one manager at a time.
-  const joinManagers = async (): Promise<void> => {
-    for (const host of hosts.filter((h) => h.role === 'manager')) await join(host)
+  // Shoal's leader adds a manager as a learner, which the quorum does not count. In dockerd it votes at once.
+  const hasLearners = lab.plan.hosts.every((h) => engineVersion(h.engine ?? lab.record.engine.path) !== '')
+  const inTurn = hosts.filter((h) => h.role === 'manager' && !hasLearners)
+  const joinInTurn = async (): Promise<void> => {
+    for (const host of inTurn) await join(host)
   }
-  await settleAll([joinManagers(), ...hosts.filter((h) => h.role !== 'manager').map(join)])
+  await settleAll([joinInTurn(), ...hosts.filter((h) => !inTurn.includes(h)).map(join)])
 }
 
 async function waitForNodes(lab: Lab, manager: LabHost, ids: readonly string[]): Promise<void> {

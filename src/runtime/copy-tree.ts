@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
-import { type Clock, internal, isOutOfSpace, unavailable } from '../common/index.js'
+import type { Clock } from '../common/clock.js'
+import { internal, isOutOfSpace, unavailable } from '../common/errors.js'
 
 /** How often `onBytes` is called, in ms. */
 const PROGRESS_MS = 500
