@@ -29,6 +29,7 @@ const COMMANDS = [
   'compose 3',
   'build 3',
   'scale 1',
+  'many-services 60',
   'failover 1',
   'recovery 1',
   'idle 20',

@@ -82,6 +82,7 @@ interface Components {
   readonly authority: CertificateAuthority
   readonly control: ControlApi
   readonly nodeProxy: NodeProxy
+  readonly images: ImageLocator
   readonly features: RunningFeatures
   readonly monitoring: MonitoringComponents
   readonly services: Readonly<
@@ -207,6 +208,7 @@ class SwarmManager implements Manager {
       await components.features.stop()
       components.dispatcher.stop()
       components.reporter.stop()
+      components.images.stop()
       components.link.close()
       await components.leadership.stop()
       await this.#updatingAddress
@@ -613,6 +615,7 @@ class SwarmManager implements Manager {
       features,
       control: forwarding,
       nodeProxy,
+      images,
       services: {
         control: controlHandlers({
           authorise: (peer) => check(peer, 'manager'),

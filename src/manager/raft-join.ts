@@ -49,8 +49,10 @@ export class RaftJoinClient {
     for (let asked = 1; ;) {
       this.options.signal.throwIfAborted()
       try {
-        const answer = await this.#requestJoin(address, incarnation)
-        return { answer, unlockKey: await this.#unlockKeyOf(address) }
+        return await this.#withClient(address, async (client) => {
+          const answer = await this.#requestJoin(client, incarnation)
+          return { answer, unlockKey: await this.#unlockKeyOf(client) }
+        })
       } catch (e) {
         const error = ShoalError.from(e)
         const leader = leaderIn(e)
@@ -99,12 +101,12 @@ export class RaftJoinClient {
   async #joinThroughAny(addresses: readonly string[]): Promise<void> {
     for (const address of addresses) {
       try {
-        await this.#requestJoin(address)
+        await this.#withClient(address, (client) => this.#requestJoin(client))
         return
       } catch (e) {
         const leader = leaderIn(e)
         if (leader !== null && leader !== address) {
-          await this.#requestJoin(leader)
+          await this.#withClient(leader, (client) => this.#requestJoin(client))
           return
         }
       }
@@ -115,23 +117,22 @@ export class RaftJoinClient {
    * Asks the leader to make this node a member. Without `incarnation`, the node is a member already and only changes
    * its address.
    */
-  async #requestJoin(at: string, incarnation = ''): Promise<RaftJoinResponse> {
+  #requestJoin(client: grpc.Client, incarnation = ''): Promise<RaftJoinResponse> {
     const { nodeId } = this.options.identity()
     const request = RaftJoinRequest.create({ nodeId, address: this.options.advertiseAddress, incarnation })
-    const client = this.options.dial({ address: at, identity: this.options.identity() })
-    try {
-      return await callUnary(client, Raft.Join, request, { deadlineMs: JOIN_CALL_MS, signal: this.options.signal })
-    } finally {
-      client.close()
-    }
+    return callUnary(client, Raft.Join, request, { deadlineMs: JOIN_CALL_MS, signal: this.options.signal })
   }
 
-  async #unlockKeyOf(at: string): Promise<Uint8Array | null> {
-    const client = this.options.dial({ address: at, identity: this.options.identity() })
+  async #unlockKeyOf(client: grpc.Client): Promise<Uint8Array | null> {
+    const { signal } = this.options
+    const answer = await callUnary(client, CA.GetUnlockKey, Empty.create(), { deadlineMs: JOIN_CALL_MS, signal })
+    return answer.unlockKey.length > 0 ? answer.unlockKey : null
+  }
+
+  async #withClient<T>(address: string, use: (client: grpc.Client) => Promise<T>): Promise<T> {
+    const client = this.options.dial({ address, identity: this.options.identity() })
     try {
-      const { signal } = this.options
-      const answer = await callUnary(client, CA.GetUnlockKey, Empty.create(), { deadlineMs: JOIN_CALL_MS, signal })
-      return answer.unlockKey.length > 0 ? answer.unlockKey : null
+      return await use(client)
     } finally {
       client.close()
     }

@@ -64,7 +64,13 @@ export interface LocalNetworkProvider {
   remove(id: string, attached: () => readonly Attachment[]): Promise<void>
 }
 
-const UNKNOWN: NetworkChange = { died: [], revived: [], touched: null }
+/** A change of a network. An incremental one has the state that it began at. */
+interface StateChange extends NetworkChange {
+  readonly touched: StateTouched | null
+  readonly from?: NetworkState | undefined
+}
+
+const UNKNOWN: StateChange = { died: [], revived: [], touched: null }
 
 /**
  * The cluster's networks on this node. Managers send their state. It is on disk before the kernel has it, and applies
@@ -81,6 +87,8 @@ export class ClusterNetworks implements ClusterNetworkProvider {
   #egress: Promise<NetworkRecord> | null = null
   /** The endpoints on this node were counted. Before that, a network may only seem unused. */
   #resumed = false
+  /** The state whose ports the routing mesh has; null if that is unknown. */
+  #meshState: NetworkState | null = null
 
   readonly driver: NetworkDriver = {
     attach: async (n, a, netns) => {
@@ -338,7 +346,8 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     const key = `net:${u.networkId}`
     await this.ctx.locks.run(key, async () => {
       const current = this.#entries.get(u.networkId) ?? old ?? null
-      const result = advance(current?.state ?? null, u)
+      const from = current?.state
+      const result = advance(from ?? null, u)
       if (!result.ok)
         throw conflict(
           result.reason,
@@ -351,7 +360,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
       e.withdrawn = false
       if (result.touched && !wasWithdrawn) await this.#store.change(u.networkId, u, savedAs(e))
       else await this.#save(e)
-      await this.#reconcile(e, { ...result, revived: e.dead.revived(result.died, result.revived) })
+      await this.#reconcile(e, { ...result, from, revived: e.dead.revived(result.died, result.revived) })
       if (!e.record.ingress && !result.touched) await this.#sandboxes!.subnetExpanded(e.record)
     })
   }
@@ -437,16 +446,28 @@ export class ClusterNetworks implements ClusterNetworkProvider {
    * Changes things in this order: the sandbox, new entries, what containers see, and last the entries of endpoints that
    * are gone.
    */
-  async #reconcile(e: Entry, change: NetworkChange): Promise<void> {
+  async #reconcile(e: Entry, change: StateChange): Promise<void> {
     if (isNodeLocal(e.record)) return
     const only = e.sandbox ? change.touched?.addresses : undefined
+    if (e.record.ingress && !e.sandbox) this.#meshState = null
     if (!e.sandbox || this.#provisioner.isResized(e)) await this.#provisioner.ensure(e)
-    const { died, revived } = change
     const between = async (): Promise<void> => {
-      if (e.record.ingress) await this.mesh.syncPorts(meshPorts(e.state, this.#membership.self!.nodeId), died, revived)
+      if (e.record.ingress) await this.#syncPorts(e.state, change)
       await this.#sandboxes!.networkChanged(e.state.network.id, change)
     }
     await this.#syncForwarding(e, between, only)
+  }
+
+  /** Updates the ports that the change touches, or all of them if the mesh has missed an earlier change. */
+  async #syncPorts(state: NetworkState, { touched, from, died, revived }: StateChange): Promise<void> {
+    const only = touched && from === this.#meshState ? touched.ports : null
+    this.#meshState = state
+    try {
+      await this.mesh.syncPorts(meshPorts(state, this.#membership.self!.nodeId, only), died, revived, only)
+    } catch (error) {
+      this.#meshState = null
+      throw error
+    }
   }
 
   /** Updates the entries of remote endpoints. `between` runs after additions, before removals. */
@@ -584,6 +605,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     if (e.record.ingress) {
       await this.mesh.syncPorts([], [], [])
       await this.mesh.destroy()
+      this.#meshState = null
     }
     if (!isNodeLocal(e.record)) await this.#provisioner.sandboxOf(e).destroy()
     else if (this.local.get(id)) await this.local.remove(id, () => this.#sandboxes!.attachmentsOf(id))

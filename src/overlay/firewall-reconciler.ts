@@ -6,6 +6,7 @@ import type { AllowedTraffic } from './firewall/foreign/firewalld.js'
 import type { ForeignFirewalls } from './firewall/foreign/firewalls.js'
 import type { HostFirewall } from './firewall/host-firewall.js'
 import type { TableWriter } from './firewall/table-writer.js'
+import type { IngressMesh } from './ingress/mesh.js'
 import { policyTableIds } from './policy/host-filters.js'
 
 /**
@@ -34,7 +35,9 @@ export interface FirewallReconcilerModules {
   /** Our tables in the host's network namespace. */
   readonly tables: readonly TableWriter[]
   readonly foreign: ForeignFirewalls
+  /** The allowed traffic, without the ports of the routing mesh. */
   passes(): AllowedTraffic
+  readonly mesh: Pick<IngressMesh, 'hasRelayedPorts' | 'relayedPorts'>
   /** Called after others have changed the firewall, which engines do for each network that they create. */
   checkSubnetConflicts(): Promise<void>
 }
@@ -103,12 +106,11 @@ export class FirewallReconciler {
 
   /** Call this when networks, members or relayed ports may have changed. Resolves when they can be used. */
   async sync(): Promise<void> {
-    if (
-      !this.#pollTimer ||
-      !this.ctx.options.packetRules ||
-      JSON.stringify(this.deps.passes()) === this.#appliedTraffic
-    )
-      return
+    if (!this.#pollTimer || !this.ctx.options.packetRules) return
+    const { mesh, foreign } = this.deps
+    // Only firewalld has a rule for each port. The other firewalls get one rule as soon as there is any.
+    const meshPorts = foreign.needsExplicitUpdate ? mesh.relayedPorts() : mesh.hasRelayedPorts
+    if (JSON.stringify([this.deps.passes(), meshPorts]) === this.#appliedTraffic) return
     this.#isDue = true
     if (this.deps.foreign.needsExplicitUpdate) while (this.#isDue) await this.#work()
     else void this.#work()
@@ -187,8 +189,10 @@ export class FirewallReconciler {
     const own = new Set(firewall.bridges.map((b) => b.bridge))
     if (firewall.setForeignBridges(foreignBridges(links, own, linkAlias(this.ctx, '')))) await firewall.apply()
     const passes = this.deps.passes()
-    await foreign.reconcile(passes)
-    this.#appliedTraffic = JSON.stringify(passes) // set last, because whoever created a network waits until it is open
+    const meshPorts = this.deps.mesh.relayedPorts()
+    await foreign.reconcile({ ...passes, relayed: [...passes.relayed, ...meshPorts] })
+    // Set last, because whoever created a network waits until it is open.
+    this.#appliedTraffic = JSON.stringify([passes, foreign.needsExplicitUpdate ? meshPorts : meshPorts.length > 0])
     await this.deps.checkSubnetConflicts()
   }
 }

@@ -67,7 +67,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     releases,
     clusterSubnets: () => cluster.list().flatMap((n) => n.ipam.pools.map((p) => p.subnet)),
   })
-  const mesh = new IngressMesh(ctx, reservations, firewall)
+  const mesh = new IngressMesh(ctx, reservations)
   const cluster = new ClusterNetworks(ctx, local, mesh)
   const sandboxes = new Sandboxes(ctx, local, cluster, firewall, reservations, releases)
 
@@ -76,6 +76,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     tables: [firewall.writer, firewall.isolation.writer, mesh.host, ...sandboxes.hostFilters.writers],
     foreign: new ForeignFirewalls(ctx),
     passes: () => ({ bridges: firewall.bridges, relayed: firewall.relayed, ...mesh.senders }),
+    mesh,
     checkSubnetConflicts: () => local.checkSubnetConflicts(),
   })
 

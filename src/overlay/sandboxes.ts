@@ -393,17 +393,19 @@ export class Sandboxes {
    * Updates every container on a network whose services or names have changed, and waits until all know the new ones.
    */
   async networkChanged(networkId: string, { died, revived, touched: only }: NetworkChange): Promise<void> {
-    this.#discovery.invalidate(networkId, only)
+    // The ingress network has neither names nor virtual IPs for containers, so only their inbound filters follow it.
+    const isIngress = this.cluster.get(networkId)?.ingress
+    if (!isIngress) this.#discovery.invalidate(networkId, only)
     const on = [...this.#live.values()].filter((s) => s.attachments.some((a) => a.record.networkId === networkId))
     if (on.length === 0) return
-    for (const s of on) this.#discovery.updateAliases(s)
-    const isIngress = this.cluster.get(networkId)?.ingress
+    if (!isIngress) for (const s of on) this.#discovery.updateAliases(s)
     // One broken container must not block the update of the others.
     const balanced = Promise.allSettled(
       on.map(async (s) => {
         try {
-          await this.#discovery.balance(s, died, revived)
-          if (isIngress) await this.#inboundFilters.reconcile(s)
+          if (!isIngress) await this.#discovery.balance(s, died, revived)
+          else if (!only || this.#inboundFilters.hasOtherTargetPorts(s, networkId))
+            await this.#inboundFilters.reconcile(s)
         } catch (e) {
           // The container's namespace is gone, with everything that could use the table.
           if (hasErrno(e, 'ENOENT', 'EINVAL') && !(await this.#isBound(s.netns!))) return
@@ -411,7 +413,7 @@ export class Sandboxes {
         }
       }),
     )
-    if (!only) {
+    if (!only && !isIngress) {
       // After two event loop iterations the batches are sent. Collect the names while the kernel applies them.
       for (let i = 0; i < 2; i++) await turn()
       this.#discovery.prepare(networkId)
@@ -419,7 +421,7 @@ export class Sandboxes {
     const results = await balanced
     // DNS records are sent last, so that a name always resolves to a working virtual IP.
     await this.#discovery.flush()
-    if (died.length > 0) {
+    if (died.length > 0 && !isIngress) {
       const namespaces = [...new Set(on.flatMap((s) => s.netns ?? []))]
       await this.ctx.native.netConntrackDelete(namespaces, { removedPeers: died })
     }

@@ -66,13 +66,12 @@ export function createCaClient(modules: { readonly clock: Clock; readonly dial?:
 
     join: async ({ remote, token, availability, previous, key: own, hasWireGuard, isBehindNat }) => {
       const { digest } = parseJoinToken(token)
-      const { root, manager } = await fetchRoot(dial, remote)
+      const [{ root, manager }, { csr, key }] = await Promise.all([fetchRoot(dial, remote), newSigningRequest(own)])
       const got = rootDigest(root)
       if (got !== digest)
         throw invalid('rootMismatch', `remote CA does not match fingerprint. Expected: ${digest} Got: ${got}`, {
           remote,
         })
-      const { csr, key } = await newSigningRequest(own)
       // From here on the server has to show a manager's certificate of that root.
       const client = dial({ address: remote, identity: null, ca: root })
       try {

@@ -2,7 +2,7 @@
 import type { EgressGrant, NetworkPolicy, Service } from '#proto'
 import { ShoalError } from '../../common/index.js'
 import { storedDomainLabels } from '../gateway/labels.js'
-import { isInStacks, stackOf, stacksOfDeployers } from '../objects/index.js'
+import { adminNames, isInStacks, stackOf, stacksOfDeployers } from '../objects/index.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
 
 /** Returns the cluster's network policy. Its lists are sorted, so that it is the same on every manager. */
@@ -20,13 +20,16 @@ export function networkPolicyOf(view: ReadView): NetworkPolicy {
   }
 }
 
-/** Whether the event may change the result of `networkPolicyOf`. */
-export function affectsNetworkPolicy(event: StoreEvent): boolean {
+/** Whether the event may change `policy`, the result of `networkPolicyOf` before it. */
+export function affectsNetworkPolicy(event: StoreEvent, view: ReadView, policy: NetworkPolicy): boolean {
   if (event.kind !== 'service') return event.kind === 'cluster' || event.kind === 'stackAllowlist'
-  const inputsOf = (service: Service | null): string =>
-    service && (service.author || stackOf(service.spec) || hasAccessRules(service))
-      ? `${service.author} ${stackOf(service.spec)} ${hasAccessRules(service)}`
+  const inputsOf = (service: Service | null): string => {
+    if (!service) return ''
+    const isByDeployer = service.author !== '' && !adminNames(view).has(service.author)
+    return isByDeployer || isInStacks(policy.isolatedStacks, service) || hasAccessRules(service)
+      ? `${isByDeployer} ${stackOf(service.spec)} ${hasAccessRules(service)}`
       : ''
+  }
   return inputsOf(event.object) !== inputsOf(event.action === 'update' ? event.old : null)
 }
 

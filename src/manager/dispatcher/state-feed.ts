@@ -120,7 +120,10 @@ export class StateFeed {
     let dirty = false
     for (const event of commit.events) dirty = this.#handleEvent(event) || dirty
     for (const event of commit.events) dirty = this.#gateways.handleEvent(event) || dirty
-    this.#isPolicyStale ||= commit.events.some(affectsNetworkPolicy)
+    const view = this.modules.store.view()
+    this.#isPolicyStale ||= commit.events.some((event) =>
+      affectsNetworkPolicy(event, view, this.#clusterInfo.networkPolicy),
+    )
     if (dirty || this.#isPolicyStale || this.#changed.size > 0) this.#flushSoon()
   }
 

@@ -26,6 +26,7 @@ import type { Logger } from '../../common/log.js'
 import type { Dispatcher } from '../dispatcher/index.js'
 import type { LeaderConnection } from '../leader/index.js'
 import type { Store } from '../store/index.js'
+import { ManagerClients } from './manager-clients.js'
 import { QUERY_TIMEOUT_MS } from './options.js'
 import { imagesOfServices } from './service-images.js'
 import { ImageSourceSelector } from './source-selector.js'
@@ -53,8 +54,10 @@ const FIND_TIMEOUT_MS = 20_000
 export class ImageLocator {
   readonly #directory: ImageSourceSelector
   readonly #spares: SpareAssignments
+  readonly #managers: ManagerClients
 
   constructor(private readonly modules: ImageLocatorModules) {
+    this.#managers = new ManagerClients({ ...modules, dial: modules.dial ?? dialGrpc })
     this.#spares = new SpareAssignments(modules)
     this.#directory = new ImageSourceSelector({
       store: modules.store,
@@ -62,6 +65,10 @@ export class ImageLocator {
       ask: (nodeIds, query, waitMs) => this.queryNodes(nodeIds, query, waitMs),
       keepsSpare: (nodeId, reference) => this.#spares.isAssigned(nodeId, reference),
     })
+  }
+
+  stop(): void {
+    this.#managers.close()
   }
 
   /** Answers for the node that `request.nodeId` names. */
@@ -179,15 +186,16 @@ export class ImageLocator {
   ): Promise<readonly NodeAnswer[]> {
     const address = this.modules.store.view().get('node', manager)?.managerStatus?.address ?? ''
     if (address === '') return []
-    const client = (this.modules.dial ?? dialGrpc)({ address, identity: this.modules.identity() })
     try {
       const deadlineMs = waitMs + QUERY_TIMEOUT_MS
-      return (await callUnary(client, Images.Ask, { query, nodeIds, waitMs }, { deadlineMs })).answers
+      const request = { query, nodeIds, waitMs }
+      const { answers } = await this.#managers.call(address, (client) =>
+        callUnary(client, Images.Ask, request, { deadlineMs }),
+      )
+      return answers
     } catch (e) {
       this.modules.logger.debug('failed to query manager for images', { manager, error: (e as Error).message })
       return isKind(e, 'unimplemented') ? [] : nodeIds.map((nodeId) => NodeAnswer.create({ nodeId }))
-    } finally {
-      client.close()
     }
   }
 }

@@ -98,6 +98,10 @@ export interface ReadView {
   servicesPublishing(protocol: PortProtocol, publishedPort: number): readonly Service[]
   /** The services whose specification mounts one of these local volumes, or asks for one as a group. Without removed ones. */
   servicesUsingVolumes(names: readonly string[]): readonly Service[]
+  /** The stack's services without removed ones, looked up a few at a time. */
+  iterateServicesOfStack(stack: string): IteratorObject<Service>
+  /** The same for its removed services, which wait for their tasks to stop. */
+  iterateRemovedServicesOfStack(stack: string): IteratorObject<Service>
   /** The tasks in any state that mount one of these local volumes. */
   tasksUsingVolumes(names: readonly string[]): readonly Task[]
   /** The members of the group. */

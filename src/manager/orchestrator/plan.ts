@@ -86,6 +86,10 @@ function* planRemoval(draft: ServiceDraft, memory: UpdateProgress, stackTaskCoun
 function tasksOfStack(service: Service, view: PlanView): number {
   const stack = stackOf(service.spec)
   if (stack === '') return 0
-  const leaving = view.list('service').filter((s) => s.pendingDelete && stackOf(s.spec) === stack)
-  return leaving.reduce((sum, s) => sum + view.countTasksOfService(s.id, LINGER_TASKS_MAX - sum), 0)
+  let count = 0
+  for (const { id } of view.iterateRemovedServicesOfStack(stack)) {
+    count += view.countTasksOfService(id, LINGER_TASKS_MAX - count)
+    if (count === LINGER_TASKS_MAX) break
+  }
+  return count
 }

@@ -78,6 +78,7 @@ export type PlanView = Pick<
   | 'get'
   | 'list'
   | 'servicesUsingVolumes'
+  | 'iterateRemovedServicesOfStack'
   | 'tasksUsingVolumes'
   | 'volumesInGroup'
   | 'byName'

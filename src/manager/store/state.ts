@@ -285,6 +285,14 @@ export class State implements ReadView {
     return this.tables.service.findAny(names.map(key.volume))
   }
 
+  iterateServicesOfStack(stack: string): IteratorObject<Service> {
+    return this.tables.service.findInOrder(key.stack(stack))
+  }
+
+  iterateRemovedServicesOfStack(stack: string): IteratorObject<Service> {
+    return this.tables.service.findInOrder(key.removedFromStack(stack))
+  }
+
   tasksUsingVolumes(names: readonly string[]): readonly Task[] {
     return this.tables.task.findAny(names.map(key.volume))
   }

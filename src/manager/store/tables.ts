@@ -35,6 +35,7 @@ import {
 import { groupOf } from '../../common/rules/volume-kind.js'
 import { equal } from '../objects/equal.js'
 import { desiredReplicas } from '../objects/replicas.js'
+import { stackOf } from '../objects/stack.js'
 import type { Kind, Tables } from '../objects/store-contract.js'
 import { ONE_OFF_TASKS } from '../objects/store-contract.js'
 import { keepsAddresses } from '../objects/task.js'
@@ -92,6 +93,8 @@ export const key = {
   config: (id: string) => `config:${id}`,
   volume: (name: string) => `volume:${name}`,
   group: (name: string) => `group:${name}`,
+  stack: (name: string) => `stack:${JSON.stringify(name)}`,
+  removedFromStack: (name: string) => `removed:${JSON.stringify(name)}`,
   pointRequested: 'point:requested',
   port: (protocol: PortProtocol, port: number) => `port:${protocol}:${port}`,
 }
@@ -123,6 +126,7 @@ function serviceKeys(service: Service): readonly string[] {
   const name = nameOfService(service)
   const keys = new Set(references(spec?.task ?? null))
   if (name !== null) keys.add(key.name(name))
+  keys.add((service.pendingDelete ? key.removedFromStack : key.stack)(stackOf(spec)))
   for (const n of spec?.networks ?? []) keys.add(key.network(n.target))
   for (const v of service.endpoint?.virtualIps ?? []) keys.add(key.network(v.networkId))
   for (const p of [...(spec?.endpoint?.ports ?? []), ...(service.endpoint?.ports ?? [])])

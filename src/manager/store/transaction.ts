@@ -162,6 +162,14 @@ export class StagedTransaction implements Transaction {
     return this.state.servicesUsingVolumes(names)
   }
 
+  iterateServicesOfStack(stack: string): IteratorObject<Service> {
+    return this.state.iterateServicesOfStack(stack)
+  }
+
+  iterateRemovedServicesOfStack(stack: string): IteratorObject<Service> {
+    return this.state.iterateRemovedServicesOfStack(stack)
+  }
+
   tasksUsingVolumes(names: readonly string[]): readonly Task[] {
     return this.state.tasksUsingVolumes(names)
   }

@@ -1,3 +1,4 @@
+import { hasValue, replaceElements } from '../firewall/set-changes.js'
 import { ELEMENTS_PER_COMMAND, renderDifference, type SetModel, type TableModel } from '../firewall/table-model.js'
 import { isV6 } from '../ip.js'
 import { isSlotChain, slotChainNumber, slotStatement, slotsOf } from './backend-slots.js'
@@ -145,15 +146,13 @@ export function changedTable(
   }
   const [before, after] = [part(gone), part(now)]
   for (const name of SERVICE_SETS) {
-    const elements = table.sets[name]!.elements as Map<string, string>
-    for (const key of before.sets[name]!.elements.keys()) elements.delete(key)
-    for (const [key, value] of after.sets[name]!.elements) elements.set(key, value)
-    if (elements.size > capacityOf(table.sets[name]!)) return null
+    const set = table.sets[name]!
+    replaceElements(set, before.sets[name]!, after.sets[name]!)
+    if (set.elements.size > capacityOf(set)) return null
   }
-  const used = new Set(table.sets.vips!.elements.values())
   const chains: Record<string, readonly string[]> = {}
   for (const [name, lines] of Object.entries({ ...after.chains, ...table.chains }))
-    if (!isSlotChain(name) || used.has(String(slotChainNumber(name)))) chains[name] = lines
+    if (!isSlotChain(name) || hasValue(table.sets.vips!, String(slotChainNumber(name)))) chains[name] = lines
   const draws = slotVerdictMap(Object.keys(chains))
   const text = renderDifference(
     { ...before, chains: table.chains, sets: { ...before.sets, draws: table.sets.draws! } },

@@ -1,9 +1,8 @@
 import type { OverlayContext } from '../context.js'
 import type { PortPublication } from '../contract.js'
-import type { HostFirewall } from '../firewall/host-firewall.js'
 import { MESH_OWNER, type PortReservations } from '../firewall/port-reservations.js'
 import { RelaySupervisor, type RelayTarget } from '../firewall/relay-supervisor.js'
-import type { MeshPort } from './mesh-rules.js'
+import { meshPortKey as keyOf, type MeshPort } from './mesh-rules.js'
 
 /** One port of the mesh on this node. */
 interface Reservation {
@@ -11,8 +10,8 @@ interface Reservation {
   service: string
   /** The sockets' addresses: 0.0.0.0, and "::" if the relay serves the port. */
   bound: readonly PortPublication[]
-  /** Whether an address could not be bound. */
-  isIncomplete: boolean
+  /** The name of its relay, if it has one. */
+  relay?: string
 }
 
 /**
@@ -22,16 +21,17 @@ interface Reservation {
 export class MeshReservations {
   /** By "protocol/port". */
   readonly #ports = new Map<string, Reservation>()
+  /** The ports of which an address could not be bound. */
+  readonly #incomplete = new Set<string>()
   readonly #refused = new Map<string, string>()
   readonly #relays: RelaySupervisor
-  /** The ports of each relay. Ports that were published together share one. */
+  /** The ports of each relay. Ports that a service published together share one. */
   readonly #relayed = new Map<string, readonly string[]>()
   #relayNumber = 0
 
   constructor(
     private readonly ctx: OverlayContext,
     private readonly reservations: PortReservations,
-    private readonly firewall: HostFirewall,
   ) {
     this.#relays = new RelaySupervisor(ctx)
   }
@@ -41,9 +41,19 @@ export class MeshReservations {
     return this.#refused
   }
 
-  /** Whether every port is bound in every address family. */
-  get isComplete(): boolean {
-    return [...this.#ports.values()].every((r) => !r.isIncomplete)
+  /** The ports that are not bound in every address family. */
+  get incomplete(): ReadonlySet<string> {
+    return this.#incomplete
+  }
+
+  /** Whether a relay serves any port. */
+  get hasRelays(): boolean {
+    return this.#relayed.size > 0
+  }
+
+  /** Whether a relay serves the port. */
+  isRelayed(p: MeshPort): boolean {
+    return this.#ports.get(keyOf(p))?.relay !== undefined
   }
 
   /** Whether the port is bound for IPv4. */
@@ -53,57 +63,52 @@ export class MeshReservations {
 
   /** Whether one of these ports could not be bound. */
   needsAny(ports: readonly PortPublication[]): boolean {
-    return ports.some((p) => this.#ports.get(`${p.protocol}/${p.hostPort}`)?.isIncomplete)
+    return ports.some((p) => this.#incomplete.has(`${p.protocol}/${p.hostPort}`))
   }
 
-  /** Releases the ports that are no longer wanted, and binds what is missing. Calls must not overlap. */
-  async update(wanted: readonly MeshPort[]): Promise<void> {
-    const keys = new Set(wanted.map(keyOf))
-    const released: PortPublication[] = []
-    for (const [key, { bound }] of this.#ports) {
-      if (keys.has(key)) continue
-      released.push(...bound)
+  /** Releases the ports with the keys `removed`, and binds what is missing of `wanted`. Calls must not overlap. */
+  async update(wanted: readonly MeshPort[], removed: readonly string[]): Promise<void> {
+    const released = removed.flatMap((key) => this.#ports.get(key) ?? [])
+    for (const key of removed) {
       this.#ports.delete(key)
+      this.#incomplete.delete(key)
       this.#refused.delete(key)
     }
-    for (const p of wanted) {
-      const known = this.#ports.get(keyOf(p))
-      if (known) known.service = p.service
-      else this.#ports.set(keyOf(p), { service: p.service, bound: [], isIncomplete: false })
-    }
-    const added: string[] = []
+    for (const p of wanted) this.#ports.getOrInsert(keyOf(p), { service: p.service, bound: [] }).service = p.service
+    const added: MeshPort[] = []
     for (const p of wanted) {
       const r = this.#ports.get(keyOf(p))
-      if (r && (r.bound.length === 0 || r.isIncomplete) && (await this.#bind(p, r))) added.push(keyOf(p))
+      if (r && (r.bound.length === 0 || this.#incomplete.has(keyOf(p))) && (await this.#bind(p, r))) added.push(p)
     }
-    this.#updateRelays(added)
-    if (released.length > 0) {
-      await this.#relays.exited()
-      this.reservations.release(MESH_OWNER, released)
-    }
-    const before = JSON.stringify(this.firewall.relayed)
-    this.firewall.setRelayed(MESH_OWNER, this.#bound())
-    if (added.length > 0 || JSON.stringify(this.firewall.relayed) !== before) await this.firewall.apply()
+    for (const ports of Map.groupBy(added, (p) => p.service).values())
+      this.#setRelay(`${MESH_OWNER}-${++this.#relayNumber}`, ports.map(keyOf))
+    // Only relays that lose a port are restarted.
+    for (const relay of new Set(released.flatMap((r) => r.relay ?? [])))
+      this.#setRelay(relay, this.#relayed.get(relay) ?? [])
+    const sockets = released.flatMap((r) => r.bound)
+    if (sockets.length === 0) return
+    await this.#relays.exited()
+    this.reservations.release(MESH_OWNER, sockets)
   }
 
   /** Closes all sockets and stops the relays. */
   stop(): void {
     this.#relays.stop()
     this.#relayed.clear()
-    this.reservations.release(MESH_OWNER, this.#bound())
+    this.#incomplete.clear()
+    this.reservations.release(
+      MESH_OWNER,
+      [...this.#ports.values()].flatMap((r) => r.bound),
+    )
     this.#ports.clear()
     this.#refused.clear()
-  }
-
-  #bound(): PortPublication[] {
-    return [...this.#ports.values()].flatMap((r) => r.bound)
   }
 
   /** Binds the port's missing addresses, IPv4 first. Returns whether it needs a relay now. */
   async #bind(p: MeshPort, r: Reservation): Promise<boolean> {
     const { relay, packetRules6 } = this.ctx.options
     const hasIpv6 = relay !== null && packetRules6 && this.ctx.kernelIpv6 && p.protocol !== 'sctp'
-    const isRetry = r.isIncomplete
+    const isRetry = this.#incomplete.has(keyOf(p))
     for (const hostIp of ['0.0.0.0', ...(hasIpv6 ? ['::'] : [])].slice(r.bound.length)) {
       const port = { containerPort: p.targetPort, protocol: p.protocol, hostIp, hostPort: p.publishedPort }
       const how = { ipv6: hasIpv6, isServed: () => hostIp === '::', holder: () => `service ${r.service}`, isRetry }
@@ -111,7 +116,7 @@ export class MeshReservations {
         r.bound = [...r.bound, ...(await this.reservations.reserve(MESH_OWNER, [port], how))]
       } catch (e) {
         if (!isRetry) this.#report(p, hostIp, e)
-        r.isIncomplete = true
+        if (this.#ports.get(keyOf(p)) === r) this.#incomplete.add(keyOf(p))
         return false
       }
       if (this.#ports.get(keyOf(p)) !== r) {
@@ -125,7 +130,7 @@ export class MeshReservations {
         port: p.publishedPort,
         protocol: p.protocol,
       })
-    r.isIncomplete = false
+    this.#incomplete.delete(keyOf(p))
     return hasIpv6
   }
 
@@ -139,19 +144,16 @@ export class MeshReservations {
     this.ctx.log.error('a published port of a service is in use on this node and is not served here', fields)
   }
 
-  /** Starts one relay for the added ports. Only relays that lose a port are restarted. */
-  #updateRelays(added: readonly string[]): void {
-    if (added.length > 0) this.#relayed.set(`${MESH_OWNER}-${++this.#relayNumber}`, added)
-    for (const [relay, keys] of this.#relayed) {
-      const left = keys.filter((key) => this.#ports.has(key))
-      if (left.length === keys.length && keys !== added) continue
-      if (left.length > 0) this.#relayed.set(relay, left)
-      else this.#relayed.delete(relay)
-      this.#relays.set(
-        relay,
-        left.flatMap((key) => this.#relayTargets(key)),
-      )
-    }
+  /** Runs the relay for those of the ports that are still reserved. */
+  #setRelay(relay: string, keys: readonly string[]): void {
+    const left = keys.filter((key) => this.#ports.has(key))
+    for (const key of left) this.#ports.get(key)!.relay = relay
+    if (left.length > 0) this.#relayed.set(relay, left)
+    else this.#relayed.delete(relay)
+    this.#relays.set(
+      relay,
+      left.flatMap((key) => this.#relayTargets(key)),
+    )
   }
 
   #relayTargets(key: string): RelayTarget[] {
@@ -163,5 +165,3 @@ export class MeshReservations {
     })
   }
 }
-
-const keyOf = (p: MeshPort): string => `${p.protocol}/${p.publishedPort}`

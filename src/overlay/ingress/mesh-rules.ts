@@ -1,14 +1,23 @@
 import type { ClusterMember, NetworkServiceEntry, PortConfig } from '#proto'
-import { PortProtocol, PublishMode } from '#proto'
+import { PublishMode } from '#proto'
 import { PREFLIGHT_PAYLOAD } from '../../common/rules/data-path-probes.js'
 import { LEASE_PORT } from '../../common/rules/volume-failover.js'
-import { slotStatement, slotsOf } from '../balancer/backend-slots.js'
+import { isSlotChain, slotStatement, slotsOf } from '../balancer/backend-slots.js'
 import { TUNNEL_BLOCK, tunnelPorts } from '../encryption/wireguard-keys.js'
 import { PASS_CHAINS, PASS_FROM_NODE, PASS_PRIORITY } from '../firewall/pass-mark.js'
-import { renderReplace, type TableModel } from '../firewall/table-model.js'
+import { hasValue, replaceElements } from '../firewall/set-changes.js'
+import { renderDifference, renderReplace, type TableModel } from '../firewall/table-model.js'
 import { addressAt, macOf, parseCidr } from '../ip.js'
 import { type ForwardingPlan, type PlanEntry, planOf } from '../swarm/forwarding-plan.js'
-import { endpointsAt, type NetworkState, readyIn } from '../swarm/network-state.js'
+import {
+  endpointsAt,
+  endpointsOfServices,
+  type NetworkState,
+  PROTOCOLS,
+  publishedPortKey,
+  readyIn,
+  servicesPublishing,
+} from '../swarm/network-state.js'
 import { mappedAddress } from './host-route.js'
 
 /**
@@ -192,39 +201,47 @@ export interface MeshPort {
   readonly backendPorts?: Readonly<Record<string, number>>
   /** Whether a client keeps to one of them. */
   readonly affinity?: boolean
+  /** Whether this node's relay accepts its IPv6 clients. */
+  readonly isRelayed?: boolean
 }
+
+/** The port as "tcp/8080". */
+export const meshPortKey = (p: Pick<MeshPort, 'protocol' | 'publishedPort'>): string =>
+  `${p.protocol}/${p.publishedPort}`
 
 /** The port of the backend that connections are forwarded to. */
 export const targetPortOf = (p: MeshPort, backend: string): number => p.backendPorts?.[backend] ?? p.targetPort
 
-const PROTOCOLS = { [PortProtocol.TCP]: 'tcp', [PortProtocol.UDP]: 'udp', [PortProtocol.SCTP]: 'sctp' } as const
-
 /**
- * The ports that the cluster's services publish. `nodeId`: this node's id, for services that prefer tasks on the same
- * node.
+ * The ports that the cluster's services publish, or `only` those with these keys. `nodeId`: this node's id, for
+ * services that prefer tasks on the same node.
  */
-export function meshPorts(s: NetworkState, nodeId = ''): MeshPort[] {
-  const nodes = new Map(Object.values(s.endpoints).map((e) => [e.address, e.nodeId]))
-  const ready = readyIn(s)
+export function meshPorts(s: NetworkState, nodeId = '', only: ReadonlySet<string> | null = null): MeshPort[] {
+  const services = only ? servicesPublishing(s, only) : Object.values(s.services)
+  const ids = only && new Set(services.map((v) => v.serviceId))
+  const endpoints = ids ? endpointsOfServices(s, ids) : Object.values(s.endpoints)
+  const local = new Set(endpoints.filter((e) => e.nodeId === nodeId).map((e) => `${e.serviceId} ${e.address}`))
+  const ready = readyIn(s, ids)
   const backendsOf = (v: NetworkServiceEntry): readonly string[] => {
     const all = ready(v.serviceId)
-    const near = v.preferLocal ? all.filter((a) => nodes.get(a) === nodeId) : []
+    const near = v.preferLocal ? all.filter((a) => local.has(`${v.serviceId} ${a}`)) : []
     return near.length > 0 ? near : all
   }
   const backendPorts = new Map<string, Record<string, number>>()
   // States that an earlier version saved have no target ports.
-  for (const { serviceId, address, targetPorts = {} } of Object.values(s.endpoints))
+  for (const { serviceId, address, targetPorts = {} } of endpoints)
     for (const [published, target] of Object.entries(targetPorts)) {
       const key = `${serviceId} ${published}`
       backendPorts.set(key, Object.assign(backendPorts.get(key) ?? {}, { [address]: target }))
     }
   const backendPortsOf = (v: NetworkServiceEntry, p: PortConfig): Pick<MeshPort, 'backendPorts'> => {
-    const found = backendPorts.get(`${v.serviceId} ${PROTOCOLS[p.protocol]}/${p.publishedPort}`)
+    const found = backendPorts.get(`${v.serviceId} ${publishedPortKey(p)}`)
     return found ? { backendPorts: found } : {}
   }
-  return Object.values(s.services).flatMap((v) =>
+  return services.flatMap((v) =>
     v.ports
       .filter((p) => p.publishMode === PublishMode.INGRESS && p.publishedPort > 0)
+      .filter((p) => !only || only.has(publishedPortKey(p)))
       .map((p) => ({
         service: v.name,
         protocol: PROTOCOLS[p.protocol],
@@ -281,6 +298,7 @@ function frameGuards(
     ],
     'vx-in': [
       `type filter hook input priority ${PASS_PRIORITY}; policy accept;`,
+      'meta nfproto ipv6 meta l4proto . th dport @relayed goto pass',
       ...encryption.input,
       `${vxlan} ${ip} saddr @nodes ${ACCEPT_FROM_NODE[ip]}`,
       // A node with IPv6 listens on IPv4 too, for the frames inside its tunnels.
@@ -343,6 +361,54 @@ export const RESET_REMOVED = 'ct status dnat ip daddr @dead meta l4proto tcp rej
 
 const interfaces = (names: readonly string[]): string => `{ ${names.map((n) => `"${n}"`).join(', ')} }`
 
+/** The part of the host's table that depends on published ports. */
+function portRules(ports: readonly MeshPort[]): Pick<TableModel, 'sets' | 'chains'> {
+  const verdicts = new Map<string, string>()
+  const be = new Map<string, string>()
+  const relayed = new Map<string, string>()
+  const chains: Record<string, string[]> = {}
+  for (const p of ports) {
+    const port = `${p.protocol} . ${p.publishedPort}`
+    if (p.isRelayed) relayed.set(port, '')
+    const { chain, backends } = slotsOf(p.backends, p.affinity)
+    if (chain === '') continue
+    verdicts.set(port, `goto ${chain}`)
+    for (const [i, b] of backends.entries())
+      be.set(`${PICK_BASE + i} . ${port}`, `${mappedAddress(b)} . ${targetPortOf(p, b)}`)
+    chains[chain] ??= [
+      slotStatement(chain, 'ip', PICK_BASE),
+      'meta l4proto { tcp, udp, sctp } dnat ip to meta mark . meta l4proto . th dport map @be',
+    ]
+  }
+  return {
+    sets: {
+      ports: { kind: 'map', spec: 'type inet_proto . inet_service : verdict;', elements: verdicts },
+      be: { kind: 'map', spec: 'type mark . inet_proto . inet_service : ipv4_addr . inet_service;', elements: be },
+      relayed: { kind: 'set', spec: 'type inet_proto . inet_service;', elements: relayed },
+    },
+    chains,
+  }
+}
+
+/**
+ * The host's table after some ports changed, and the commands that apply the change. It reuses the elements of the
+ * previous table, which must not be used any more. Returns the same table if nothing changed.
+ */
+export function changedClusterTable(
+  table: TableModel,
+  gone: readonly MeshPort[],
+  now: readonly MeshPort[],
+): { readonly table: TableModel; readonly text: string } {
+  const [before, after] = [portRules(gone), portRules(now)]
+  for (const [name, added] of Object.entries(after.sets)) replaceElements(table.sets[name]!, before.sets[name]!, added)
+  const isUsed = (chain: string): boolean => !isSlotChain(chain) || hasValue(table.sets.ports!, `goto ${chain}`)
+  const chains = Object.fromEntries(
+    Object.entries({ ...after.chains, ...table.chains }).filter(([name]) => isUsed(name)),
+  )
+  const text = renderDifference({ ...table, sets: before.sets }, { ...table, chains, sets: after.sets })!
+  return { table: text === '' ? table : { ...table, chains }, text }
+}
+
 /**
  * The host's table for the cluster: it accepts VXLAN only from members, forwards the published ports of services into the
  * mesh, and lets nothing else in. As with virtual addresses (balancer/), the verdict for a port depends only on its
@@ -361,20 +427,7 @@ export function clusterTable(
   subnets: readonly string[] = [],
   family: NodeFamily = 'ip',
 ): TableModel {
-  const verdicts = new Map<string, string>()
-  const be = new Map<string, string>()
-  const chains: Record<string, string[]> = {}
-  for (const p of ports) {
-    const { chain, backends } = slotsOf(p.backends, p.affinity)
-    if (chain === '') continue
-    verdicts.set(`${p.protocol} . ${p.publishedPort}`, `goto ${chain}`)
-    for (const [i, b] of backends.entries())
-      be.set(`${PICK_BASE + i} . ${p.protocol} . ${p.publishedPort}`, `${mappedAddress(b)} . ${targetPortOf(p, b)}`)
-    chains[chain] ??= [
-      slotStatement(chain, 'ip', PICK_BASE),
-      'meta l4proto { tcp, udp, sctp } dnat ip to meta mark . meta l4proto . th dport map @be',
-    ]
-  }
+  const { sets, chains } = portRules(ports)
   const pick = 'fib daddr type local meta l4proto . th dport vmap @ports'
   return {
     family: 'inet',
@@ -386,12 +439,7 @@ export function clusterTable(
         spec: `type ${family === 'ip6' ? 'ipv6_addr' : 'ipv4_addr'}; size ${capacityFor(members.length)};`,
         elements: new Map(members.map((m) => [m, ''])),
       },
-      ports: { kind: 'map', spec: 'type inet_proto . inet_service : verdict;', elements: verdicts },
-      be: {
-        kind: 'map',
-        spec: 'type mark . inet_proto . inet_service : ipv4_addr . inet_service;',
-        elements: be,
-      },
+      ...sets,
       dead: { kind: 'set', spec: 'type ipv4_addr; flags timeout;', elements: new Map() },
     },
     chains: {

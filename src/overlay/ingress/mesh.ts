@@ -7,10 +7,11 @@ import type { ContainerRoute } from '../diverted-routes.js'
 import { linkAlias } from '../drivers/link-alias.js'
 import { TUNNEL_BLOCK, tunnelPorts } from '../encryption/wireguard-keys.js'
 import type { AllowedTraffic } from '../firewall/foreign/firewalld.js'
-import type { HostFirewall } from '../firewall/host-firewall.js'
+import type { RelayedPort } from '../firewall/host-table.js'
+import { mergePortRanges } from '../firewall/port-ranges.js'
 import { MESH_OWNER, type PortReservations } from '../firewall/port-reservations.js'
-import { deleteTable } from '../firewall/table-model.js'
-import { TableWriter } from '../firewall/table-writer.js'
+import { deleteTable, type TableModel } from '../firewall/table-model.js'
+import { recordSuccessor, TableWriter } from '../firewall/table-writer.js'
 import { restoreSysctls, type Sysctls } from '../host-sysctls.js'
 import { meshLink } from '../interface-name.js'
 import { addressAt, parseCidr } from '../ip.js'
@@ -20,11 +21,13 @@ import type { OverlaySandbox } from '../swarm/overlay-sandbox.js'
 import { IngressRoutes, mappedAddress } from './host-route.js'
 import { MeshReservations } from './mesh-reservations.js'
 import {
+  changedClusterTable,
   clusterTable,
   type EncryptedOverlays,
   type Gateways,
   MARK,
   type MeshPort,
+  meshPortKey,
   NO_ENCRYPTION,
   RESET_REMOVED,
   RETURN_PRIORITY,
@@ -44,10 +47,12 @@ export class IngressMesh {
   #ip: TableWriter | null = null
   #bridge: TableWriter | null = null
   readonly #reserved: MeshReservations
-  /** The ports that services publish. */
-  #wanted: readonly MeshPort[] = []
+  /** The ports that services publish, by `meshPortKey`. */
+  #wanted = new Map<string, MeshPort>()
   /** Those of them that this node serves. */
-  #ports: readonly MeshPort[] = []
+  readonly #served = new Map<string, MeshPort>()
+  /** The host's table with these ports; null if it has to be computed from scratch. */
+  #model: TableModel | null = null
   #retryTimer: Timer | null = null
   #members: readonly string[] = []
   #dataPathPort = 0
@@ -58,11 +63,10 @@ export class IngressMesh {
   constructor(
     private readonly ctx: OverlayContext,
     reservations: PortReservations,
-    firewall: HostFirewall,
   ) {
     this.#routes = new IngressRoutes(ctx)
     this.#resetRules = new ResetRules(ctx, () => RESET_REMOVED)
-    this.#reserved = new MeshReservations(ctx, reservations, firewall)
+    this.#reserved = new MeshReservations(ctx, reservations)
     reservations.onRelease((owner, ports) => {
       if (owner !== MESH_OWNER && this.#reserved.needsAny(ports)) this.#retry()
     })
@@ -109,9 +113,22 @@ export class IngressMesh {
     return this.#reserved.refused
   }
 
+  /** Whether a relay serves any port. */
+  get hasRelayedPorts(): boolean {
+    return this.#reserved.hasRelays
+  }
+
+  /** Lists the ports on which relays accept IPv6 clients. */
+  relayedPorts(): RelayedPort[] {
+    const ports = [...this.#served.values()].flatMap(({ protocol, publishedPort, isRelayed }) =>
+      isRelayed && protocol !== 'sctp' ? [{ protocol, hostIp: '', hostPort: publishedPort }] : [],
+    )
+    return mergePortRanges(ports, (p) => p.protocol)
+  }
+
   /** The host's route to a task; none while no published port has one. */
   get taskRoutes(): ContainerRoute[] {
-    const backend = this.#ports.find((p) => p.backends.length > 0)?.backends[0]
+    const backend = this.#served.values().find((p) => p.backends.length > 0)?.backends[0]
     return backend ? [{ address: mappedAddress(backend), source: addressAt(parseCidr(MESH_LINK)!, 1) }] : []
   }
 
@@ -141,6 +158,7 @@ export class IngressMesh {
     ])
     const subnets = sandbox.layout.segments.map((s) => s.subnet)
     await this.#routes.ensure({ netns: sandbox.netns, link: this.link, via: inner, subnets })
+    this.#model = null // it has the subnets
     await native.netSysctl(null, this.#sysctls)
   }
 
@@ -182,31 +200,56 @@ export class IngressMesh {
     this.#members = members
     this.#dataPathPort = port
     this.#isOverIpv6 = isOverIpv6
+    this.#model = null
   }
 
   /** Resolves when the host's table contains what was set. */
   apply(): Promise<void> {
+    this.#model = null
     return this.#write([], [])
   }
 
   /**
    * Updates published ports in the host's table. A port that is in use on this host is logged, and is served as soon as
-   * it is free.
+   * it is free. With `only`, the update is limited to the ports with these keys, and so is `wanted`.
    */
-  syncPorts(wanted: readonly MeshPort[], died: readonly string[], revived: readonly string[]): Promise<void> {
-    return this.ctx.locks.run(PORTS_LOCK, () => this.#updatePorts(wanted, died, revived))
+  syncPorts(
+    wanted: readonly MeshPort[],
+    died: readonly string[],
+    revived: readonly string[],
+    only: ReadonlySet<string> | null = null,
+  ): Promise<void> {
+    return this.ctx.locks.run(PORTS_LOCK, () => {
+      const keys = only ?? new Set([...this.#served.keys(), ...this.#wanted.keys(), ...wanted.map(meshPortKey)])
+      for (const key of keys) this.#wanted.delete(key)
+      for (const p of wanted) this.#wanted.set(meshPortKey(p), p)
+      if (!only) this.#model = null
+      return this.#updatePorts([...keys], died, revived)
+    })
   }
 
-  async #updatePorts(wanted: readonly MeshPort[], died: readonly string[], revived: readonly string[]): Promise<void> {
-    this.#wanted = wanted
-    await this.#reserved.update(wanted)
-    if (this.#wanted !== wanted) return // stopped meanwhile
-    this.#retryTimer?.cancel()
-    this.#retryTimer = this.#reserved.isComplete ? null : this.ctx.clock.after(RETRY_MS, () => this.#retry())
-    const before = this.#ports
-    this.#ports = wanted.filter((p) => this.#reserved.has(p))
+  async #updatePorts(keys: readonly string[], died: readonly string[], revived: readonly string[]): Promise<void> {
+    const all = this.#wanted
+    const wanted = keys.flatMap((key) => all.get(key) ?? [])
+    await this.#reserved.update(
+      wanted,
+      keys.filter((key) => !all.has(key)),
+    )
+    if (this.#wanted !== all) return // stopped meanwhile
+    if (this.#reserved.incomplete.size > 0) this.#retryTimer ??= this.ctx.clock.after(RETRY_MS, () => this.#retry())
+    const before = keys.flatMap((key) => this.#served.get(key) ?? [])
+    const now = wanted
+      .filter((p) => this.#reserved.has(p))
+      .map((p) => ({ ...p, isRelayed: this.#reserved.isRelayed(p) }))
+    for (const key of keys) this.#served.delete(key)
+    for (const p of now) this.#served.set(meshPortKey(p), p)
+    if (this.#model) {
+      const { table, text } = changedClusterTable(this.#model, before, now)
+      recordSuccessor(this.#model, table, text)
+      this.#model = table
+    }
     await this.#write(died, revived)
-    const changed = changedUdpPorts(before, this.#ports)
+    const changed = changedUdpPorts(before, now)
     if (changed.length > 0)
       await this.ctx.native.netConntrackDelete(null, { protocol: 'udp', originalDestinationPorts: changed.map(String) })
     if (died.length > 0)
@@ -215,17 +258,24 @@ export class IngressMesh {
 
   /** Tries again to reserve the ports that were in use. */
   #retry(): void {
+    this.#cancelRetry()
     void this.ctx.locks
       .run(PORTS_LOCK, async () => {
-        if (this.#wanted.length > 0) await this.#updatePorts(this.#wanted, [], [])
+        const keys = [...this.#reserved.incomplete]
+        if (keys.length > 0) await this.#updatePorts(keys, [], [])
       })
       .catch((e: unknown) => this.ctx.log.error('failed to publish the ports of services', { error: String(e) }))
   }
 
+  #cancelRetry(): void {
+    this.#retryTimer?.cancel()
+    this.#retryTimer = null
+  }
+
   /** Closes only this process's sockets. The kernel continues. */
   stop(): void {
-    this.#wanted = []
-    this.#retryTimer?.cancel()
+    this.#wanted = new Map()
+    this.#cancelRetry()
     this.#reserved.stop()
     this.#resetRules.stop()
   }
@@ -235,13 +285,15 @@ export class IngressMesh {
     this.stop()
     this.#ip = null
     this.#bridge = null
-    this.#ports = []
+    this.#served.clear()
+    this.#model = null
     await this.ctx.native.netLink(null, [{ op: 'linkDel', name: this.link, tolerate: ['ENODEV'] }])
   }
 
   /** Removes the host's table too, when the node has left its cluster. */
   async removeTable(): Promise<void> {
     this.#members = []
+    this.#model = null
     this.#error = ''
     this.#secured = NO_ENCRYPTION
     this.#resetRules.stop()
@@ -251,12 +303,12 @@ export class IngressMesh {
   }
 
   async #write(died: readonly string[], revived: readonly string[]): Promise<void> {
-    const model = clusterTable(
+    this.#model ??= clusterTable(
       this.table,
       this.link,
       this.#members,
       this.#dataPathPort,
-      this.#ports,
+      [...this.#served.values()],
       this.#secured,
       !this.ctx.options.packetRules,
       this.#routes.subnets,
@@ -265,7 +317,7 @@ export class IngressMesh {
     try {
       await this.#resetRules.write(
         this.host,
-        model,
+        this.#model,
         this.#routes.destinations(died),
         this.#routes.destinations(revived),
       )

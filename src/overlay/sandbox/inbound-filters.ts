@@ -38,6 +38,13 @@ export class InboundFilters {
     )
   }
 
+  /** Whether the routing mesh forwards to other ports of the container than its table admits. */
+  hasOtherTargetPorts(s: SandboxState, networkId: string): boolean {
+    const address = s.attachments.find((a) => a.record.networkId === networkId)?.record.ipv4Address ?? ''
+    const wanted = this.cluster.targetPorts(networkId, address)
+    return wanted !== null && wanted.join() !== this.#filters.get(s)?.targetPorts.join()
+  }
+
   /** Rewrites the container's table, which somebody may have changed. */
   async repair(s: SandboxState): Promise<void> {
     await this.#filters.get(s)?.writer.restore()

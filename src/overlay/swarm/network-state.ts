@@ -1,5 +1,5 @@
-import type { Network, NetworkEndpoint, NetworkServiceEntry, NetworkUpdate } from '#proto'
-import { EndpointMode } from '#proto'
+import type { Network, NetworkEndpoint, NetworkServiceEntry, NetworkUpdate, PortConfig } from '#proto'
+import { EndpointMode, PortProtocol } from '#proto'
 import type { BalancedService } from '../balancer/container-table.js'
 import { type ChangeScope, changeScope } from '../change-scope.js'
 import type { LocalNetworkSpec, NetworkRecord } from '../contract.js'
@@ -43,6 +43,12 @@ const hostNames = (e: NetworkEndpoint): readonly string[] => withStackNames(e.ho
 const endpointNames = (e: NetworkEndpoint): string[] => [e.name, ...e.aliases, ...hostNames(e)]
 const lower = (names: readonly string[]): string[] => names.map((n) => n.toLowerCase())
 
+/** The protocols' names in nftables. */
+export const PROTOCOLS = { [PortProtocol.TCP]: 'tcp', [PortProtocol.UDP]: 'udp', [PortProtocol.SCTP]: 'sctp' } as const
+/** A published port as "tcp/8080". */
+export const publishedPortKey = (p: PortConfig): string => `${PROTOCOLS[p.protocol]}/${p.publishedPort}`
+const portKeysOf = (v: NetworkServiceEntry): string[] => v.ports.map(publishedPortKey)
+
 /** Lookups by the tables of a state, which later states share. */
 const endpointLookups = new WeakMap<object, InvertedIndex<NetworkEndpoint>>()
 const serviceLookups = new WeakMap<object, InvertedIndex<NetworkServiceEntry>>()
@@ -55,13 +61,26 @@ function endpointLookup({ endpoints }: Pick<NetworkState, 'endpoints'>): Inverte
   )
 }
 
-/** Finds services by names and virtual addresses. */
+/** Finds services by names, virtual addresses and published ports. */
 function serviceLookup({ services }: Pick<NetworkState, 'services'>): InvertedIndex<NetworkServiceEntry> {
   return serviceLookups.getOrInsertComputed(
     services,
-    () => new InvertedIndex(services, (v) => [...lower(serviceNames(v)), ...virtualAddressesOf(v)]),
+    () => new InvertedIndex(services, (v) => [...lower(serviceNames(v)), ...virtualAddressesOf(v), ...portKeysOf(v)]),
   )
 }
+
+/** The services that publish one of these ports (`publishedPortKey`). */
+export const servicesPublishing = (s: NetworkState, ports: ReadonlySet<string>): NetworkServiceEntry[] =>
+  serviceLookup(s)
+    .find(ports)
+    .map((id) => s.services[id]!)
+
+/** The endpoints of the services with these ids. */
+export const endpointsOfServices = (s: NetworkState, ids: ReadonlySet<string>): NetworkEndpoint[] =>
+  endpointLookup(s)
+    .find(ids)
+    .map((id) => s.endpoints[id]!)
+    .filter((e) => ids.has(e.serviceId))
 
 /** The endpoints that have one of these addresses. */
 export function endpointsAt(s: Pick<NetworkState, 'endpoints'>, among: ReadonlySet<string>): NetworkEndpoint[] {
@@ -81,6 +100,8 @@ function addressesIn(s: NetworkState | null, among: ReadonlySet<string> | null):
 export interface StateTouched extends ChangeScope {
   /** The ids of services. */
   readonly services: ReadonlySet<string>
+  /** The ports that they publish, or did before (`publishedPortKey`). */
+  readonly ports: ReadonlySet<string>
 }
 
 /** What an incremental update may change. Services can also change by their endpoints. */
@@ -99,6 +120,7 @@ function touchedBy(old: NetworkState, u: NetworkUpdate): StateTouched {
       [...endpoints.flatMap(addressesOf), ...entries.flatMap(virtualAddressesOf)],
     ),
     services,
+    ports: new Set(entries.flatMap(portKeysOf)),
   }
 }
 
@@ -161,15 +183,8 @@ export function readyIn(
   counts = (e: NetworkEndpoint): boolean => e.ready,
 ): (serviceId: string, ipv6?: boolean) => string[] {
   const found = new Map<string, NetworkEndpoint[]>()
-  const endpoints = only
-    ? endpointLookup(s)
-        .find(only)
-        .map((id) => s.endpoints[id]!)
-    : Object.values(s.endpoints)
-  for (const e of endpoints) {
-    if (!counts(e) || (only && !only.has(e.serviceId))) continue
-    found.getOrInsert(e.serviceId, []).push(e)
-  }
+  for (const e of only ? endpointsOfServices(s, only) : Object.values(s.endpoints))
+    if (counts(e)) found.getOrInsert(e.serviceId, []).push(e)
   return (id, ipv6 = false) => (found.get(id) ?? []).flatMap((e) => (ipv6 ? e.ipv6Address : e.address) || []).sort()
 }
 

@@ -8,8 +8,8 @@ import { RecordStore } from '../record-store.js'
 import { advance, type NetworkState } from './network-state.js'
 
 /**
- * How many journal entries a record may have before it is compacted. A larger network may have one for each endpoint,
- * so that the bytes written for a change do not grow with the network.
+ * How many journal entries a record may have before it is compacted. A larger network may have one for each endpoint
+ * and service, so that the bytes written for a change do not grow with the network.
  */
 const MAX_JOURNAL_ENTRIES = 500
 
@@ -68,7 +68,8 @@ export class NetworkStore<T extends Saved> {
     }
     // The changes are older than the new record. If the file stays, they do not fit to it and are skipped.
     await this.#drop(id)
-    const countMax = Math.max(MAX_JOURNAL_ENTRIES, Object.keys(record.state.endpoints).length)
+    const { endpoints, services } = record.state
+    const countMax = Math.max(MAX_JOURNAL_ENTRIES, Object.keys(endpoints).length + Object.keys(services).length)
     this.#journals.set(id, { count: 0, countMax, fd: null })
   }
 

@@ -195,6 +195,7 @@ test('each step of a plan reads one task at most, and a plan fills a limited num
       tasksOfService: () => watched,
       tasksOfNode: () => [],
       servicesUsingVolumes: () => [],
+      iterateRemovedServicesOfStack: (stack) => view.iterateRemovedServicesOfStack(stack),
       tasksUsingVolumes: () => [],
       volumesInGroup: () => [],
       iterateTasksOfService: () => watched,

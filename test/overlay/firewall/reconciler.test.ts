@@ -42,6 +42,7 @@ test('a new network is ready when the firewall has taken it, also if another cha
     tables: [],
     foreign: foreign as unknown as ForeignFirewalls,
     passes: () => ({ bridges: [...networks], relayed: [], members: [], dataPathPorts: [] }) as never,
+    mesh: { hasRelayedPorts: false, relayedPorts: () => [] },
     checkSubnetConflicts: async () => {},
   })
   await reconciler.start()

@@ -15,6 +15,7 @@ import {
   gateways,
   INGRESS_GATEWAYS,
   ingressPlan,
+  type MeshPort,
   meshPorts,
   RETURN_TABLE,
 } from '../../../src/overlay/ingress/mesh-rules.js'
@@ -113,7 +114,7 @@ export async function hostWants(r: Records): Promise<Wants> {
         : []),
     ],
     tables: [
-      { table: `inet ${instance}`, texts: [await hostText(r, ingress)] },
+      { table: `inet ${instance}`, texts: [await hostText(r)] },
       { table: `inet ${cluster}`, texts: [r.nodeId === '' ? '' : clusterText(r, ingress)] },
     ],
   }
@@ -122,7 +123,8 @@ export async function hostWants(r: Records): Promise<Wants> {
 function clusterText(r: Records, ingress: NetworkState | undefined): string {
   const { members, dataPathPort } = r.members
   const addresses = [...new Set(members.map((m) => m.dataPathAddress).filter(isIpv4))]
-  const ports = ingress ? meshPorts(ingress, r.nodeId) : []
+  const isRelayed = (p: MeshPort): boolean => existsSync('/proc/sys/net/ipv6') && p.protocol !== 'sctp'
+  const ports = (ingress ? meshPorts(ingress, r.nodeId) : []).map((p) => ({ ...p, isRelayed: isRelayed(p) }))
   const subnets = ingress ? segmentsOf(ingress.network).map((s) => s.subnet) : []
   return renderTable(clusterTable(cluster, mesh, addresses, dataPathPort || 4789, ports, undefined, false, subnets))
 }
@@ -130,7 +132,7 @@ function clusterText(r: Records, ingress: NetworkState | undefined): string {
 /**
  * Returns the host's nftables rules as the product builds them from the same records, with a kernel that only listens.
  */
-async function hostText(r: Records, ingress: NetworkState | undefined): Promise<string> {
+async function hostText(r: Records): Promise<string> {
   let text = ''
   const native = {
     netNft: async (_netns: string | null, t: string) => {
@@ -153,15 +155,6 @@ async function hostText(r: Records, ingress: NetworkState | undefined): Promise<
   const reservations = { descriptor: () => null } as never
   const ports = new PublishedPorts(ctx, { firewall, reservations, networkOf: r.networkOf })
   for (const s of r.sandboxes) ports.stageRules(s as SandboxState)
-  firewall.setRelayed(
-    'ingress',
-    (ingress ? meshPorts(ingress, r.nodeId) : []).map((p) => ({
-      containerPort: p.targetPort,
-      protocol: p.protocol,
-      hostIp: '::',
-      hostPort: p.publishedPort,
-    })),
-  )
   await firewall.apply()
   return text
 }

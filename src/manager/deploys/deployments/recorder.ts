@@ -117,7 +117,7 @@ export class RevisionRecorder {
         this.#addAuthors(stack, authors)
         continue
       }
-      const isRemoved = !view.list('service').some((s) => stackOf(s.spec) === stack && !s.pendingDelete)
+      const isRemoved = view.iterateServicesOfStack(stack).next().done === true
       const isNewRevision = serviceIds.size === 0 || ids.some((id) => serviceIds.has(id))
       const isRejected = services.some((s) => s.updateStatus?.state === UpdateState.ROLLBACK_STARTED && !s.previousSpec)
       if (isRemoved) this.#recordLater(view, { stack, countsReplicas: false })

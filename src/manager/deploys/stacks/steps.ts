@@ -19,7 +19,7 @@ const ERRORS_MAX = 50
 export const nameOf = specName
 
 export const servicesOf = (view: ReadView, stack: string): Service[] =>
-  view.list('service').filter((s) => stackOf(s.spec) === stack && !s.pendingDelete && !isOneOffService(s.spec))
+  [...view.iterateServicesOfStack(stack)].filter((s) => !isOneOffService(s.spec))
 
 /**
  * Returns the stack's service with this name. The result is null if there is none, or if a service outside the stack
