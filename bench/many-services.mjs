@@ -69,7 +69,7 @@ async function prepare(lab) {
   await swarm(lab)
   const reference = await image(lab, hosts[0])
   for (const host of hosts) docker(host, 'pull', '-q', reference)
-  // Each service and each task has an address on both networks, so large counts need more than the default /24.
+  // Each service and each task has an address on it, and a default subnet has 254.
   docker(hosts[0], 'network', 'create', '-d', 'overlay', '--subnet', '10.200.0.0/16', 'net')
   return reference
 }

@@ -63,6 +63,7 @@ test('an image that is up to date costs one HEAD, and one named by its digest no
   await host.images.pull(first.repoDigests[0]!, {})
   await host.images.resolveRemote(`${r.host}/x`, {})
   t.deepEqual(asked(r), ['HEAD /v2/x/manifests/latest'])
+  t.notRegex(JSON.stringify(r.log), /blobs/)
 })
 
 test('a pull reclaims space before its download, and once more if the disk still fills', async (t) => {

@@ -177,6 +177,7 @@ export class NetworkState {
   #targetPorts = new TargetPorts()
   #availability = new TaskAvailability((task) => this.#loading.isLoading(task))
   #dirty = new Set<string>()
+  #hasUrgentChanges = false
 
   /** Rebuilds the state: at the start, and after a snapshot. */
   reset(view: ReadView, version: number): void {
@@ -201,6 +202,7 @@ export class NetworkState {
       record.version = version
     }
     this.#dirty.clear()
+    this.#hasUrgentChanges = false
   }
 
   /** Returns whether the event has to be sent to nodes. */
@@ -212,6 +214,11 @@ export class NetworkState {
     else if (event.kind === 'backupJob')
       for (const task of this.#loading.updateJob(event.object, event.action === 'remove')) this.#task(task, task)
     return this.#dirty.size > 0
+  }
+
+  /** Whether anything but removals of services has changed since the last flush. */
+  get hasUrgentChanges(): boolean {
+    return this.#hasUrgentChanges
   }
 
   ids(): Iterable<string> {
@@ -241,6 +248,7 @@ export class NetworkState {
       updates.set(id, update)
     }
     this.#dirty = new Set()
+    this.#hasUrgentChanges = false
     return updates
   }
 
@@ -291,6 +299,7 @@ export class NetworkState {
       record.networkChanged = true
     } else this.#networks.set(event.object.id, new NetworkRecord(event.object))
     this.#dirty.add(event.object.id)
+    this.#hasUrgentChanges = true
   }
 
   #node(node: Node, isRemoved: boolean): void {
@@ -346,16 +355,18 @@ export class NetworkState {
       this.#touch(networkId, (r) => r.services.set(entry.serviceId, entry))
     }
     for (const [networkId, entry] of before)
-      if (!after.has(networkId)) this.#touch(networkId, (r) => r.services.delete(entry.serviceId))
+      if (!after.has(networkId))
+        this.#touch(networkId, (r) => r.services.delete(entry.serviceId), now !== null && !now.pendingDelete)
     for (const task of this.#targetPorts.updateService((now ?? old)!.id, now)) this.#endpoints(task, task)
   }
 
-  #touch(networkId: string, change: (record: NetworkRecord) => void): void {
+  #touch(networkId: string, change: (record: NetworkRecord) => void, isUrgent = true): void {
     const record = this.#networks.get(networkId)
     // The reference names a network of the node itself, or one that was removed in the same commit.
     if (!record) return
     change(record)
     this.#dirty.add(networkId)
+    this.#hasUrgentChanges ||= isUrgent
   }
 }
 

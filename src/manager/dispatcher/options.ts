@@ -57,6 +57,11 @@ export const SESSION_STATUS_MAX = 20_000
 /** The minimum interval between updates to agents, in ms. After an idle period the first goes at once. */
 export const FLUSH_MS = 10
 /**
+ * The same while an update would only remove services. Each costs every node a transaction in the kernel, and no task
+ * waits for it. A service with tasks is sent sooner, with their endpoints.
+ */
+export const REMOVALS_FLUSH_MS = 100
+/**
  * The least time between two updates of the members, in ms. Each goes to every node, so the time grows with the cluster.
  * The first change after a quiet period goes at once.
  */

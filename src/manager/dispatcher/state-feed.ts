@@ -18,7 +18,14 @@ import { MemberFeed } from './member-feed.js'
 import { managerPeers } from './members.js'
 import { affectsNetworkPolicy, networkPolicyOf } from './network-policy.js'
 import { NetworkState } from './network-state.js'
-import { FLUSH_MS, membersIntervalMs, RENEW_BATCH, RENEW_PAUSE_MS, RESET_SESSIONS_MAX } from './options.js'
+import {
+  FLUSH_MS,
+  membersIntervalMs,
+  REMOVALS_FLUSH_MS,
+  RENEW_BATCH,
+  RENEW_PAUSE_MS,
+  RESET_SESSIONS_MAX,
+} from './options.js'
 import type { AgentClusterInfo, DispatcherSession } from './session.js'
 import { SubscriptionIndex, subscriptionKey } from './subscriptions.js'
 
@@ -42,6 +49,8 @@ export class StateFeed {
   #isPolicyStale = false
   #nodeCount: number
   #flushTimer: Timer | null = null
+  /** The interval that the timer was set for, in ms. */
+  #flushIntervalMs = 0
   /** When changes were last sent to agents, in ms of the monotonic clock. */
   #flushedMs = Number.NEGATIVE_INFINITY
   #membersTimer: Timer | null = null
@@ -119,12 +128,14 @@ export class StateFeed {
     }
     let dirty = false
     for (const event of commit.events) dirty = this.#handleEvent(event) || dirty
-    for (const event of commit.events) dirty = this.#gateways.handleEvent(event) || dirty
+    let isUrgent = this.#networks.hasUrgentChanges
+    for (const event of commit.events) isUrgent = this.#gateways.handleEvent(event) || isUrgent
     const view = this.modules.store.view()
     this.#isPolicyStale ||= commit.events.some((event) =>
       affectsNetworkPolicy(event, view, this.#clusterInfo.networkPolicy),
     )
-    if (dirty || this.#isPolicyStale || this.#changed.size > 0) this.#flushSoon()
+    if (isUrgent || this.#isPolicyStale || this.#changed.size > 0) this.#flushWithin(FLUSH_MS)
+    else if (dirty) this.#flushWithin(REMOVALS_FLUSH_MS)
   }
 
   #reset(): void {
@@ -294,14 +305,18 @@ export class StateFeed {
 
   // ---------------------------------------------------------------- sending to agents
 
-  #flushSoon(): void {
+  /** Flushes when this time has passed since the last flush. */
+  #flushWithin(intervalMs: number): void {
     // Without sessions there is nothing to batch. A later one begins with the full state, which contains the changes.
     if (this.#sessions.size === 0) {
       this.#flush()
       return
     }
+    if (this.#flushTimer && this.#flushIntervalMs <= intervalMs) return
     const { clock } = this.modules
-    this.#flushTimer ??= clock.after(Math.max(0, this.#flushedMs + FLUSH_MS - clock.monotonic()), () => this.#flush())
+    this.#flushTimer?.cancel()
+    this.#flushIntervalMs = intervalMs
+    this.#flushTimer = clock.after(Math.max(0, this.#flushedMs + intervalMs - clock.monotonic()), () => this.#flush())
   }
 
   #flush(): void {

@@ -224,7 +224,7 @@ export class IngressMesh {
       for (const key of keys) this.#wanted.delete(key)
       for (const p of wanted) this.#wanted.set(meshPortKey(p), p)
       if (!only) this.#model = null
-      return this.#updatePorts([...keys], died, revived)
+      return this.#updatePorts([...keys.union(this.#reserved.incomplete)], died, revived)
     })
   }
 

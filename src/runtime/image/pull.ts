@@ -397,7 +397,10 @@ export function resolveRemote(
         descriptor: top.descriptor,
         platforms: top.manifest.manifests.flatMap((m) => (m.platform ? [m.platform] : [])),
       }
-    const raw = await repository.smallBlob(top.manifest.config, signal)
+    const { config } = top.manifest
+    // An image's id is the digest of its config.
+    const local = store.db.images.has(config.digest) ? await store.blobs.read(config.digest).catch(() => null) : null
+    const raw = local ?? (await repository.smallBlob(config, signal))
     const { os, architecture, variant } = parseConfig(raw)
     return {
       descriptor: top.descriptor,

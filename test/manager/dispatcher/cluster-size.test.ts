@@ -1,9 +1,11 @@
 import test, { type ExecutionContext } from 'ava'
-import { Annotations, NodeState, TaskState, TaskStatus, Volume, VolumeSpec } from '#proto'
+import { Annotations, Endpoint, NodeState, Service, TaskState, TaskStatus, VirtualIP, Volume, VolumeSpec } from '#proto'
 import { SLICE_STEPS, systemClock } from '../../../src/common/index.js'
 import { AssignmentSet } from '../../../src/manager/dispatcher/assignments.js'
 import {
+  FLUSH_MS,
   QUEUED_NOTICE_MS,
+  REMOVALS_FLUSH_MS,
   RESET_SESSIONS_MAX,
   STARTS_MAX,
   STARTS_PAUSE_MS,
@@ -219,4 +221,33 @@ test.serial('after a snapshot, a large state is rebuilt in slices, with the chan
   t.true(large.full)
   t.is(large.endpoints.length, size - 1)
   t.is(calls.filter((call) => call.error?.includes('register again')).length, 10)
+})
+
+test.serial('removals of services are sent together, and delay no other change', async (t) => {
+  const d = await DispatcherFixture.create(1)
+  await d.add('network', [network('net')])
+  const endpoint = Endpoint.create({ virtualIps: [VirtualIP.create({ networkId: 'net', address: '10.0.0.9/16' })] })
+  await d.add(
+    'service',
+    times(4, (i) => Service.create({ id: `s${i}`, endpoint })),
+  )
+  await d.add('task', [task('first', 0, { network: 'net' })])
+  const call = d.connect(0)
+  await d.settle()
+  await call.take()
+  const sentAfter = async (ms: number): Promise<string[][]> => {
+    await d.clock.advance(ms)
+    return (await call.take()).flatMap(({ network }) => (network ? [network.removedServices] : []))
+  }
+  const remove = (id: string): Promise<void> => d.write([(tx) => tx.remove('service', id)])
+
+  await remove('s0')
+  t.deepEqual(await sentAfter(1), [['s0']])
+  await remove('s1')
+  t.deepEqual(await sentAfter(2 * FLUSH_MS), [])
+  await remove('s2')
+  t.deepEqual(await sentAfter(REMOVALS_FLUSH_MS - 2 * FLUSH_MS), [['s1', 's2']])
+  await remove('s3')
+  await d.write([(tx) => tx.remove('task', 'first'), (tx) => tx.create('task', task('second', 0, { network: 'net' }))])
+  t.deepEqual(await sentAfter(FLUSH_MS), [['s3']])
 })

@@ -2,6 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import test from 'ava'
 import { timerOf } from '../../../src/common/clock.js'
 import type { OverlayContext } from '../../../src/overlay/context.js'
+import type { AllowedTraffic } from '../../../src/overlay/firewall/foreign/firewalld.js'
 import type { ForeignFirewalls } from '../../../src/overlay/firewall/foreign/firewalls.js'
 import type { HostFirewall } from '../../../src/overlay/firewall/host-firewall.js'
 import { FirewallReconciler } from '../../../src/overlay/firewall-reconciler.js'
@@ -60,3 +61,38 @@ test('a new network is ready when the firewall has taken it, also if another cha
   free()
   t.true(await ready)
 })
+
+for (const [firewall, needsExplicitUpdate, expected] of [
+  ['firewalld is updated for each', true, [0, 1, 2, 3, 0]],
+  ['other firewalls are read only for the first and the last', false, [0, 1, 0]],
+] as const)
+  test(`${firewall} relayed port of the routing mesh`, async (t) => {
+    const ctx = {
+      native: { netNftWatch: () => () => {}, netLinks: async () => [] },
+      clock: { monotonic: () => 1000, after: () => timerOf(() => {}) },
+      options: { instance: 'shoal', runDir: '/run', packetRules: true },
+    } as unknown as OverlayContext
+    const seen: number[] = []
+    const foreign = { needsExplicitUpdate, reconcile: async (p: AllowedTraffic) => seen.push(p.relayed.length) }
+    let count = 0
+    const reconciler = new FirewallReconciler(ctx, {
+      firewall: { bridges: [], setForeignBridges: () => false } as unknown as HostFirewall,
+      tables: [],
+      foreign: foreign as unknown as ForeignFirewalls,
+      passes: () => ({ bridges: [], relayed: [], members: [], dataPathPorts: [] }),
+      mesh: {
+        get hasRelayedPorts() {
+          return count > 0
+        },
+        relayedPorts: () =>
+          Array.from({ length: count }, (_, i) => ({ protocol: 'tcp', hostIp: '', hostPort: 80 + i })),
+      },
+      async checkSubnetConflicts() {},
+    })
+    await reconciler.start()
+    for (count of [1, 2, 3, 3, 0]) {
+      await reconciler.sync()
+      await turn()
+    }
+    t.deepEqual(seen, [...expected])
+  })

@@ -168,26 +168,20 @@ test.serial('incremental updates leave the table and the sockets that a full one
   }
 })
 
-test.serial('a port that is in use is served once it is free, while other ports keep changing', async (t) => {
+test.serial('a port that is in use is served once it is free, without another update', async (t) => {
   const { kernel, mesh, networks, clock, locks, check } = await startNode(t)
   kernel.inUse.add('tcp/8000')
-  const full = fullUpdate(NETWORK, 1, { services: [published(0)], endpoints: [task(0)] })
+  const full = fullUpdate(NETWORK, 1, { services: [published(0), published(1)], endpoints: [task(0)] })
   await networks.applyNetworkUpdate(full)
   t.deepEqual([...mesh.refused.keys()], ['tcp/8000'])
   kernel.inUse.clear()
-  let state = next(null, full)
-  for (const n of [1, 2, 3]) {
-    const update = change(INGRESS, n, { services: [published(n)] })
-    state = next(state, update)
-    await networks.applyNetworkUpdate(update)
-    await clock.advance(1000)
-  }
+  await clock.advance(2000)
   await locks.idle()
-  check(state)
+  check(next(null, full))
   t.is(mesh.refused.size, 0)
   t.deepEqual(
     mesh.relayedPorts().map((p) => p.hostPort),
-    [8000, 8002, 8004, 8006],
+    [8000, 8002],
   )
 })
 
