@@ -44,6 +44,7 @@ function viewOf({ labels = { 'shoal.standby': '5s' } as Record<string, string>, 
     get: (kind: string, id: string) => (kind === 'imageTag' && id === 'docker.io/library/shop-web:latest' ? {} : null),
     byName: () => volume,
     servicesPublishing: () => [],
+    iterateServicesOfStack: () => tables.service,
     iterateTasksOfService: () => [],
   } as unknown as ReadView
 }
