@@ -182,10 +182,7 @@ const cancelOptions = (query: Query): Record<'isForced' | 'keepsData', boolean> 
 })
 
 /** Builds the answer to a deploy request. The plan of a project has all warnings, each with a code. */
-function answerJson(
-  response: DeployResponse,
-  found: readonly string[],
-): { Warnings: string[]; Plan?: PlanJson } {
+function answerJson(response: DeployResponse, found: readonly string[]): { Warnings: string[]; Plan?: PlanJson } {
   const Warnings = [...response.warnings, ...found]
   if (!response.plan) return { Warnings }
   const plan = JSON.parse(response.plan) as PlanJson
