@@ -25,11 +25,12 @@ import type { RaftNode } from '../../raft/index.js'
 import type { ExternalCaClient } from '../ca/index.js'
 import type { ControlApi } from '../contract.js'
 import { supersedeDeployment } from '../deploys/index.js'
+import { serviceStatuses } from '../derived-state/index.js'
 import { explainService, type ServiceVerdict } from '../explain/explain.js'
 import { explainedSlots } from '../explain/explained-slots.js'
 import type { Admission } from '../feature/index.js'
 import { networkUsage, type SubnetUsage } from '../ipam/usage.js'
-import { clusterMs, isHidden, lookUp, objectNotFound, serviceStatuses } from '../objects/index.js'
+import { clusterMs, isHidden, lookUp, objectNotFound } from '../objects/index.js'
 import { requireAdmin } from '../stack-policy/index.js'
 import type { Kind, Store } from '../store/index.js'
 import { AttachmentControl } from './attachments.js'
@@ -77,7 +78,7 @@ export class LeaderControl implements ControlApi {
     this.#secrets = new PayloadControl(store, 'secret', replaced, clock, admissions)
     this.#configs = new PayloadControl(store, 'config', replaced, clock, admissions)
     this.#nodes = new NodeControl(store, clock, raft, admissions)
-    this.#clusters = new ClusterControl(store, clock, modules.external ?? null, admissions)
+    this.#clusters = new ClusterControl(store, clock, modules.external ?? null)
     this.#attachments = new AttachmentControl(store, clock)
   }
 

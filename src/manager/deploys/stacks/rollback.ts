@@ -8,16 +8,8 @@ import {
   type StepDependency,
 } from '#proto'
 import { isOfProject } from '../../../common/rules/listening.js'
-import {
-  activeCutover,
-  equal,
-  hasSucceeded,
-  hasUnreleasedCutover,
-  isPaused,
-  isWanted,
-  runsOnce,
-  withPayloadIds,
-} from '../../objects/index.js'
+import { equal, hasSucceeded, isPaused, isWanted, runsOnce, withPayloadIds } from '../../objects/index.js'
+import { activeCutover, hasUnreleasedCutover } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { changesFilesOf } from '../../volume-model/index.js'
 import { keepOrResumeStep, keepStep } from './convergence.js'
@@ -90,7 +82,7 @@ export function rollbackSteps(view: ReadView, deployment: Deployment): Deploymen
   const ofProject = projectRollback(view, deployment)
   const jobs = ofProject ? jobRollbackSteps(view, ofProject) : []
   const restored = target.flatMap((spec) => {
-    // Running the previous job again would not undo what the new one did. While a manager is older than 0.7.0, a cutover has
+    // Running the previous job again would not undo what the new one did. If the revision is no project's, a cutover has
     // to run it, since the new job must not stay on the restored data.
     if (runsOnce(spec) && (ofProject || !isStopped)) return []
     const service = serviceNamed(view, stack, nameOf(spec))
