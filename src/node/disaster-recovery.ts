@@ -1,9 +1,12 @@
 import type { SwarmInitRequest, SwarmMoveRequest, SwarmRestoreRequest } from '../api/index.js'
-import { type Clock, conflict, type Rng, ShoalError, unavailable } from '../common/index.js'
+import { hostOf } from '../common/host-port.js'
+import { type Clock, conflict, invalid, type Rng, ShoalError, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
+import { isPublicAddress } from '../common/rules/data-path.js'
 import { parseUnlockKey, readBackup, restoreManager } from '../manager/index.js'
 import type { NetworkService } from '../overlay/index.js'
-import { bindAddress, checkCanListen, separateDataPathAddress, withNewAddresses } from './addresses.js'
+import { recoveryAddresses } from './address/lost-addresses.js'
+import { bindAddress, checkCanListen, type NodeAddresses, withNewAddresses } from './addresses.js'
 import { checkHost, checkUnchanged } from './data-path.js'
 import { requireLogSpace } from './disk-space.js'
 import type { SwarmJoin } from './join.js'
@@ -18,7 +21,7 @@ export interface DisasterRecoveryModules {
   readonly clock: Clock
   readonly rng: Rng
   readonly logger: Logger
-  readonly networks: Pick<NetworkService, 'dataPath' | 'hasWireGuard'>
+  readonly networks: Pick<NetworkService, 'dataPath' | 'hasWireGuard' | 'hostAddresses'>
   readonly node: SwarmMembership
   readonly supervisor: ManagerSupervisor
   readonly runner: NodeRunner
@@ -97,21 +100,17 @@ export class DisasterRecovery {
 
   /** Continues the cluster with this manager alone, from the state that it has. Runs exclusively. */
   async forceNewCluster(request: SwarmInitRequest): Promise<string> {
-    const { node, supervisor, runner, swarmJoin } = this.deps
+    const { node, supervisor, runner, clock } = this.deps
     const { identity, state } = node
     if (identity?.role !== 'manager' || !state) throw unavailable('notManager', NOT_IN_SWARM)
     if (node.status === 'locked') throw unavailable('locked', LOCKED)
     if (request.requiresLostQuorum) await this.#requireLostQuorum()
     if (request.dataPath) checkUnchanged(this.deps.networks.dataPath(), request.dataPath)
-    const addresses = swarmJoin.addresses({
-      ...request,
-      listenAddress: request.listenAddress || state.listenAddress,
-      advertiseAddress: request.advertiseAddress || state.advertiseAddress,
-      dataPathAddress: request.dataPathAddress || separateDataPathAddress(state),
-    })
+    const addresses = await this.#recoveryAddresses(state, request)
     const { unlockKeys } = supervisor
     await runner.stop()
-    await node.saveState({ ...state, ...addresses, remoteManagers: [] })
+    const moved = addresses.advertiseAddress !== state.advertiseAddress && { addressChangedMs: clock.now() }
+    await node.saveState({ ...state, ...addresses, ...moved, remoteManagers: [] })
     try {
       await supervisor.start({ kind: 'forceNewCluster' }, unlockKeys)
     } catch (e) {
@@ -124,6 +123,22 @@ export class DisasterRecovery {
     await runner.startAgent()
     node.status = 'active'
     return identity.nodeId
+  }
+
+  /** @throws invalid `publicAddress` if the swarm would move from a private address to a public one that nobody has named */
+  async #recoveryAddresses(state: NodeState, request: SwarmInitRequest): Promise<NodeAddresses> {
+    const { networks, swarmJoin } = this.deps
+    // Only an address that has been on an interface can be lost.
+    const present = state.interfaces ? await networks.hostAddresses() : []
+    const wanted = recoveryAddresses(state, request, present)
+    const addresses = swarmJoin.addresses({ ...request, ...wanted })
+    const [before, after] = [hostOf(state.advertiseAddress), hostOf(addresses.advertiseAddress)]
+    if (wanted.advertiseAddress === '' && isPublicAddress(after) && !isPublicAddress(before))
+      throw invalid(
+        'publicAddress',
+        `this host no longer has the manager's private address ${before}, and its address ${after} is public: restore the private one, or choose with --advertise-addr`,
+      )
+    return addresses
   }
 
   async #requireLostQuorum(): Promise<void> {

@@ -527,6 +527,42 @@ test('--force-new-cluster keeps a separate data path address, and a wrong addres
   t.like((await new NodeStateStore(dir).load())!.state, place)
 })
 
+test('--force-new-cluster on a copy of the state advertises the address of the new host', async (t) => {
+  const recover = async (present: string, { defaultAdvertiseAddr = '', advertiseAddress = '' } = {}) => {
+    const dir = mkdtempSync(join(tmpdir(), 'shoal-cluster-node-'))
+    t.teardown(() => rmSync(dir, { recursive: true, force: true }))
+    const place = { listenAddress: '10.0.0.1:2400', advertiseAddress: '10.0.0.1:2400', dataPathAddress: '10.0.0.1' }
+    const interfaces = { '10.0.0.1': { dev: 'eth0', prefix: 24, others: [] } }
+    const identity = await issued(await createRoot(systemClock.now()), systemClock.now(), 'manager')
+    await new NodeStateStore(dir).save({ ...place, interfaces, remoteManagers: [], autolock: false }, identity)
+    const [dev, address] = present.split(' ')
+    const hostAddresses = async () => [{ dev, address, prefix: 24 }]
+    const node = new ClusterNode({ dir, scratchDir: dir, defaultAdvertiseAddr, tickMs: 100 }, {
+      ...{ clock: new FakeClock(systemClock.now()), rng: seededRng(1), logger: nullLogger },
+      networks: { clusterJoined: async () => {}, hasWireGuard: async () => false, hostAddresses },
+      createManager: () => ({
+        ...{ onRemoved() {}, onFailed() {}, start: async () => {}, stop: async () => {} },
+        ...{ isStarted: true, status: () => ({ members: [] }), unlockKeys: () => [] },
+      }),
+      createAgent: () => ({ connected: true, start: async () => {}, stop: async () => {} }),
+    } as unknown as ClusterNodeModules)
+    t.teardown(() => node.stop())
+    await node.start()
+    await node.init({ ...REQUEST, listenAddress: '', advertiseAddress, forceNewCluster: true })
+    const { state } = (await new NodeStateStore(dir).load())!
+    return [state.listenAddress, state.advertiseAddress, state.dataPathAddress, state.addressChangedMs !== undefined]
+  }
+  t.deepEqual(await recover('eth0 10.0.0.1'), ['10.0.0.1:2400', '10.0.0.1:2400', '10.0.0.1', false])
+  t.deepEqual(await recover('eth0 10.0.0.3'), ['10.0.0.3:2400', '10.0.0.3:2400', '10.0.0.3', true])
+  // With another interface, the address is chosen as for a new swarm.
+  const renamed = await recover('ens3 10.0.0.3', { defaultAdvertiseAddr: '10.0.0.3' })
+  t.deepEqual(renamed, ['0.0.0.0:2400', '10.0.0.3:2400', '10.0.0.3', true])
+  await t.throwsAsync(recover('ens3 203.0.113.3', { defaultAdvertiseAddr: '203.0.113.3' }), {
+    message: /private address 10\.0\.0\.1, .* 203\.0\.113\.3 is public: .*--advertise-addr/,
+  })
+  t.is((await recover('ens3 203.0.113.3', { advertiseAddress: '203.0.113.3' }))[1], '203.0.113.3:2400')
+})
+
 /** A stored member, whose sessions say that it is a manager. It is not started yet. */
 async function promotedNode(
   t: ExecutionContext,

@@ -5,7 +5,7 @@ import { joinHostPort, splitHostPort } from '../../common/host-port.js'
 import { canonicalIp, isV6 } from '../../common/ip.js'
 import { isPublicAddress } from '../../common/rules/data-path.js'
 import type { HostAddress } from '../../overlay/index.js'
-import type { NodeAddresses } from '../addresses.js'
+import { type NodeAddresses, separateDataPathAddress } from '../addresses.js'
 import type { AddressOrigin, NodeState } from '../node-state-store.js'
 
 /** How many other addresses of an interface are remembered. With this many, none replaces the node's own. */
@@ -100,5 +100,29 @@ export function moveRequestFor(state: NodeState, lost: readonly LostAddress[]): 
     dataPathAddress: hostFor(AddressUse.ADDRESS_DATA_PATH),
     listenAddress: withPortOf(state.listenAddress, hostFor(AddressUse.ADDRESS_LISTEN)),
     managers: [],
+  }
+}
+
+/**
+ * The addresses with which a manager continues its cluster: the given ones, or else the stored ones that this host still
+ * has. Its state may be a copy from another host. An address that is empty in the result is chosen as for a new swarm.
+ */
+export function recoveryAddresses(
+  state: NodeState,
+  given: NodeAddresses,
+  present: readonly HostAddress[],
+): NodeAddresses {
+  const lost = new Map(lostAddresses(state, present).map(({ use, replacement }) => [use, replacement]))
+  const replaced = (use: AddressUse, stored: string, fallback: string): string => {
+    if (!lost.has(use)) return stored
+    const host = lost.get(use) ?? fallback
+    return host && joinHostPort({ host, port: splitHostPort(stored, 2377, 'address').port })
+  }
+  // A separate data path address must not move to the network of the advertised one. The node reports it as missing.
+  const separate = separateDataPathAddress(state)
+  return {
+    listenAddress: given.listenAddress || replaced(AddressUse.ADDRESS_LISTEN, state.listenAddress, '0.0.0.0'),
+    advertiseAddress: given.advertiseAddress || replaced(AddressUse.ADDRESS_ADVERTISE, state.advertiseAddress, ''),
+    dataPathAddress: given.dataPathAddress || (separate && (lost.get(AddressUse.ADDRESS_DATA_PATH) ?? separate)),
   }
 }
