@@ -5,12 +5,12 @@ type Nodes = Pick<ReadView, 'get' | 'list'>
 
 /**
  * A logger that adds host names to a manager's log lines: `node` to those with a `nodeId` or `raftId`, `leaderNode` to
- * those with the Raft id of a `leader`. Debug lines are left as they are, since most of them are never written.
+ * those with the Raft id of a `leader`.
  */
 export function withHostnames(logger: Logger, view: () => Nodes): Logger {
   const named = (fields?: object): object | undefined => fields && { ...hostnames(fields, view), ...fields }
   return {
-    debug: (message, fields) => logger.debug(message, fields),
+    debug: (message, fields) => logger.debug(message, named(fields)),
     info: (message, fields) => logger.info(message, named(fields)),
     warn: (message, fields) => logger.warn(message, named(fields)),
     error: (message, fields) => logger.error(message, named(fields)),

@@ -181,6 +181,8 @@ export interface RaftNodeModules {
   readonly logger: Logger
   readonly stateMachine: StateMachine
   readonly transport: RaftTransportFactory
+  /** A node's host name, for the log. */
+  readonly hostnameOf?: (nodeId: string) => string | undefined
 }
 
 /** A message between members. */

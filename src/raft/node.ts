@@ -208,7 +208,11 @@ export class Member implements RaftNode {
       disableConfChangeValidation: false,
       stepDownOnRemoval: true,
       random: () => modules.rng.random(),
-      logger: coreLogger(this.#logger, log.raftId),
+      logger: coreLogger(this.#logger, {
+        own: log.raftId,
+        isKnown: (id) => this.#members.isKnown(id),
+        hostnameOf: (id) => modules.hostnameOf?.(this.#members.get(id)?.nodeId ?? ''),
+      }),
     })
     this.#lostEntries = new LostEntriesRecovery(this.#core, this.#logger)
     this.#format = new FormatUpdater({ stateMachine, log, clock, logger: this.#logger })
@@ -449,7 +453,7 @@ export class Member implements RaftNode {
 
   #step(m: Message): void {
     const refused = this.#core.step(m)
-    if (refused !== null) this.#logger.debug('raft message refused', { type: m.type, from: m.from, refused })
+    if (refused !== null) this.#logger.debug('raft message refused', { type: m.type, raftId: m.from, refused })
   }
 
   /**
