@@ -127,6 +127,12 @@ test.serial('upgrades and reboots are named as their commands, and dry runs are 
   )
 })
 
+test.serial('an update of the swarm is recorded with what it changes', async (t) => {
+  const { status, stderr } = await team.shoal('admin', ['swarm', 'update', '--task-history-limit', '3'])
+  t.is(status, 0, stderr)
+  t.like(team.logged.at(-1), { action: 'swarm update', details: '--task-history-limit 3', result: 'ok' })
+})
+
 test.serial('an entry names the volumes of one stack, and the flags that destroy data', async (t) => {
   for (const stack of ['shop', 'blog']) {
     const Mounts = ['a', 'b'].map((name) => ({

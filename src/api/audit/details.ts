@@ -49,14 +49,8 @@ export const gatewayFlags: Flags = (request) => [
   ...flags('trusted-proxy', bodyField(request.body, 'TrustedProxies')),
 ]
 
-/** The flags of `swarm update`. */
-export const swarmUpdateFlags: Flags = (request) => {
-  const ranges = bodyField(request.body, 'DenyEgress')
-  return [
-    ...queryFlags('rotateWorkerToken', 'rotateManagerToken', 'rotateManagerUnlockKey')(request),
-    ...flags('deny-egress', Array.isArray(ranges) && ranges.length === 0 ? 'off' : ranges),
-  ]
-}
+/** The flags of `swarm update` that are not in its specification. The handler reports the others (swarm-changes.ts). */
+export const swarmUpdateFlags: Flags = queryFlags('rotateWorkerToken', 'rotateManagerToken', 'rotateManagerUnlockKey')
 
 export const containerRemovalFlags: Flags = (request) => [
   ...queryFlags('force')(request),

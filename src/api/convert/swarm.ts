@@ -1,4 +1,3 @@
-import { X509Certificate } from 'node:crypto'
 import {
   type CAConfig,
   type Cluster,
@@ -31,6 +30,7 @@ import { orders } from './service.js'
 import type { RequestJson } from './service-json.js'
 import { availabilities, NODE_STATES, REACHABILITIES, roles } from './state-names.js'
 import { resourcesJson } from './task-spec.js'
+import { tlsInfoJson } from './tls-info.js'
 
 // ------------------------------------------------------------------------------------------------ cluster
 
@@ -193,28 +193,13 @@ export function clusterSpecJson(s: ClusterSpec): ClusterSpecJson {
   }
 }
 
-/**
- * The root that the nodes trust, in the form in which they describe it. If it differs from a node's, clients say that
- * the node needs a new certificate.
- */
-function clusterTls(root: Uint8Array): object {
-  const pem = Buffer.from(root).toString('utf8')
-  if (pem === '') return { TrustRoot: '', CertIssuerSubject: '', CertIssuerPublicKey: '' }
-  const x = new X509Certificate(pem)
-  return {
-    TrustRoot: pem,
-    CertIssuerSubject: Buffer.from(x.subject).toString('base64'),
-    CertIssuerPublicKey: x.publicKey.export({ type: 'spki', format: 'der' }).toString('base64'),
-  }
-}
-
 /** The part of the cluster that /info shows too. */
 export function clusterInfoJson(c: Cluster): Record<string, unknown> {
   return {
     ID: c.id,
     ...metaJson(c.meta),
     Spec: c.spec ? clusterSpecJson(c.spec) : {},
-    TLSInfo: clusterTls(c.rootCa?.cert ?? new Uint8Array(0)),
+    TLSInfo: tlsInfoJson(c.rootCa?.cert),
     RootRotationInProgress: c.rootCa?.rotation != null,
     DefaultAddrPool: c.defaultAddressPool,
     SubnetSize: c.subnetSize,
@@ -317,11 +302,7 @@ export function nodeJson(n: Node): NodeJson {
         ...(d && Object.keys(d.engineLabels).length > 0 ? { Labels: d.engineLabels } : {}),
         Plugins: (d?.plugins ?? []).map((p) => ({ Type: p.type, Name: p.name })),
       },
-      TLSInfo: {
-        TrustRoot: Buffer.from(d?.trustRoot ?? []).toString('utf8'),
-        CertIssuerSubject: Buffer.from(d?.certIssuerSubject ?? []).toString('base64'),
-        CertIssuerPublicKey: Buffer.from(d?.certIssuerPublicKey ?? []).toString('base64'),
-      },
+      TLSInfo: tlsInfoJson(d?.trustRoot),
       ...nodeDataPathJson(d),
       ...(d?.disk && { Disk: diskJson(d.disk) }),
     },

@@ -7,6 +7,8 @@ import { someOf } from '../../common/list-of.js'
 import { isPublicAddress } from '../../common/rules/data-path.js'
 import { LOG_RETENTION_SECONDS } from '../../common/rules/log-retention.js'
 import { warnOfForeignAddress } from '../address-warning.js'
+import { reportFlags } from '../audit/report.js'
+import { swarmChangeFlags } from '../audit/swarm-changes.js'
 import { object, type ShapeOf } from '../body.js'
 import { update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
@@ -190,6 +192,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
     if (b.Name && b.Name !== 'default') warnInHeader(reply, 'Name has no effect: a swarm is always named default')
     const before = await cluster()
     const spec = clusterSpecFrom(withNewerClusterFields(b, before.spec, request.apiVersion))
+    if (before.spec) reportFlags(request, swarmChangeFlags(before.spec, spec))
     await control().update(
       update(ObjectKind.KIND_CLUSTER, before.id, q, AnySpec.create({ cluster: spec }), {
         rotateWorkerToken: bool(q, 'rotateWorkerToken'),
