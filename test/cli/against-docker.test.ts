@@ -340,6 +340,7 @@ run('a service is created and followed until it converged', (t) => {
   const made = one('shoal', '@@ service create --name conv --update-monitor 500ms --replicas 2 %image sleep 1000')
   t.is(made.status, 0, made.stderr)
   t.regex(made.stdout, /overall progress: 2 out of 2 tasks\nverify: Service ID25 converged\n$/)
+  t.regex(one('shoal', '@@ service scale conv=1').stdout, /\nverify: Service conv converged\n$/)
   t.is(one('shoal', '@@ service rm conv').stdout, 'conv\n')
 })
 

@@ -4,7 +4,7 @@ import { hasColour } from './terminal.js'
 
 /** States that are final. All others lead to one of them. */
 const DONE =
-  /^(?:Created|Recreated|Started|Restarted|Running|Stopped|Removed|Healthy|Exited|Killed|Paused|Unpaused|Built|Pulled|Pushed|Renamed|Skipped|Complete|Scheduled|Converged|Unchanged|Rolled back)/
+  /^(?:Created|Recreated|Updated|Replaced|Started|Restarted|Running|Stopped|Removed|Healthy|Exited|Killed|Paused|Unpaused|Built|Pulled|Pushed|Renamed|Skipped|Complete|Scheduled|Converged|Unchanged|Rolled back)/
 const FAILED = /^Error/
 
 /** A network, volume, image or container with its state. Times are in milliseconds. */

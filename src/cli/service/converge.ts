@@ -17,6 +17,8 @@ const UPDATE_FAILURES: Partial<Record<ConditionReason, string>> = {
 /** What a command has done to the service. */
 export interface ConvergeOptions {
   readonly quiet?: boolean
+  /** The service as the user has named it, for the last line. By default its ID. */
+  readonly reference?: string
   /** Set if it has sent no new specification, as with `rollback` and `start`: a completed rollback is then no failure. */
   readonly acceptsRollback?: boolean
   /** Set if it has started a run of a scheduled job, whose result is then the command's. */
@@ -81,7 +83,7 @@ export async function waitForConvergence(
 
     if (State !== 'available' || rollback || (Schedule && Reason !== 'stopped')) continue
     if (Reason === 'completed' && isJob(Mode)) return print('verify: job complete')
-    if (Stopping === 0) return print(`verify: Service ${id} converged`)
+    if (Stopping === 0) return print(`verify: Service ${options.reference ?? id} converged`)
     if (stopping.elapsedMs('stopping', poller.clock.monotonic()) >= NOTICE_DELAY_MS && !options.quiet)
       notify(`service ${Name}: waiting for ${Stopping} ${Stopping === 1 ? 'task' : 'tasks'} to stop`)
   }

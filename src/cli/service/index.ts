@@ -165,7 +165,7 @@ export function registerService(parent: Command, cli: Cli): void {
         for (const w of done.Warnings ?? []) cli.err(`${w}\n`)
       }
       cli.out(`${name}\n`)
-      const options = { quiet: f.quiet === true, acceptsRollback, startsRun: f.force === true }
+      const options = { reference: name, quiet: f.quiet === true, acceptsRollback, startsRun: f.force === true }
       if (!detached(f)) await waitForConvergence(pollerFor(api, cli), cli, s.ID, options)
     })
 
@@ -181,7 +181,7 @@ export function registerService(parent: Command, cli: Cli): void {
       const s = await getService(api, name)
       await rollBack(api, cli, s, f.stable ? 'stable' : 'previous')
       cli.out(`${name}\n`)
-      const options = { quiet: f.quiet === true, acceptsRollback: true }
+      const options = { reference: name, quiet: f.quiet === true, acceptsRollback: true }
       if (!detached(f)) await waitForConvergence(pollerFor(api, cli), cli, s.ID, options)
     })
 
@@ -212,7 +212,9 @@ export function registerService(parent: Command, cli: Cli): void {
           for (const warning of done.Warnings ?? []) cli.err(`${warning}\n`)
           cli.out(`${w.slice(0, i)} scaled to ${w.slice(i + 1)}\n`)
           const acceptsRollback = s.UpdateStatus?.State === 'rollback_started'
-          waits.push(() => waitForConvergence(pollerFor(api, cli), cli, s.ID, { acceptsRollback }))
+          waits.push(() =>
+            waitForConvergence(pollerFor(api, cli), cli, s.ID, { reference: w.slice(0, i), acceptsRollback }),
+          )
         } catch (e) {
           failures.push(`${w.slice(0, i)}: ${(e as Error).message}`)
         }

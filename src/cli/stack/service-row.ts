@@ -5,6 +5,8 @@ import type { Progress } from '../compose/progress.js'
 import { elapsedText, NOTICE_DELAY_MS, SILENCE_MAX_MS, Stopwatch } from '../polling.js'
 
 const APPLYING = { keep: '', create: 'Creating', update: 'Updating', replace: 'Replacing', remove: 'Removing' }
+/** The last state of a service whose tasks are not awaited. */
+export const APPLIED = { keep: '', create: 'Created', update: 'Updated', replace: 'Replaced', remove: '' }
 /** How long after a service's last line of progress a new line of its task's log is shown, in ms. */
 const LOG_LINE_DELAY_MS = { live: 5000, plain: 20_000, quiet: 20_000 } as const
 
@@ -45,6 +47,7 @@ export class ServiceRow {
     if (State === 'skipped' && Message) report('Error')
     if (!isWritten(step)) return
     if (showsWrites && !(last && isWritten(last))) report(isRollback ? 'Rolling back' : APPLYING[Action])
+    if (showsWrites && !showsTasks && State !== 'failed') report(APPLIED[Action])
     if (State !== 'failed' && Message && Message !== last?.Message) this.progress.warn(printable(Message))
     if (showsTasks && Condition && Condition.Reason !== 'stopped') report(this.#tasksText(step, nowMs))
     if (State !== 'converged') return

@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream'
 import test from 'ava'
 import type { Api } from '../../../src/cli/api.js'
-import type { Progress } from '../../../src/cli/compose/progress.js'
+import { frame, type Progress } from '../../../src/cli/compose/progress.js'
 import type { DeployedStack } from '../../../src/cli/deploy/deployed-stack.js'
 import { withHeartbeat } from '../../../src/cli/deploy/heartbeat.js'
 import { unfinishedVolumesText } from '../../../src/cli/deploy/new-volumes.js'
@@ -216,4 +216,16 @@ test('a rollback names only the new volumes that a removed service has written t
     { before: stack(['earlier']), after: stack(['earlier', 'new', 'read', 'used'], [left]) },
   )
   t.regex(text, /^\nThe rollback has stopped s_db, .* in new\. .* discards that data: shoal volume rm --cluster new$/)
+})
+
+test('with --detach, each service that was written ends in a final state', async (t) => {
+  const actions = ['create', 'update', 'replace', 'keep']
+  const Services = actions.map((Action) => ({ Name: Action, Action, State: 'applied', DependsOn: [], Message: '' }))
+  const api = { get: async () => ({ ID: 'd', State: 'running', Services }) } as unknown as Api
+  const lines: string[] = []
+  const progress = { report: (_: string, state: string) => void lines.push(state), warn() {} }
+  await followDeployment(new Poller(api, () => {}, new FakeClock()), { stack: 's', id: 'd', detach: true }, progress)
+  t.deepEqual(lines, ['Creating', 'Created', 'Updating', 'Updated', 'Replacing', 'Replaced'])
+  const rows = lines.map((state) => ({ resource: 'Service s_web', state, since: 0, end: 0 }))
+  t.regex(frame(rows, { columns: 80, rows: 24, hasColour: false }, 0)[0]!, /^\[\+\] 3\/6 /)
 })

@@ -27,6 +27,7 @@ import { stackFilter, tasksOf } from '../queries.js'
 import { waitForPredecessors } from '../removed-tasks.js'
 import { createService } from '../retry.js'
 import { createFile, type FileStep, fileLabel, finder } from '../secrets-configs.js'
+import { APPLIED } from '../service-row.js'
 import { convergeService } from './converge.js'
 import { Moves } from './moves.js'
 import { removeOutdated } from './outdated.js'
@@ -223,7 +224,7 @@ async function deployServices(d: DeployContext, steps: readonly ServiceStep[]): 
     )
   const converge = async (s: ServiceStep): Promise<void> => {
     await submitted.get(s.service)
-    if (d.flags.detach) return
+    if (d.flags.detach) return s.do === 'keep' ? undefined : progress.report(`Service ${s.spec.Name}`, APPLIED[s.do])
     const state = await convergeService(d, s)
     progress.report(
       `Service ${s.spec.Name}`,
