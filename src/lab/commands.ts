@@ -30,7 +30,7 @@ import {
 } from './simulated.js'
 import { checkNotRestoring, deleteSnapshot, readSnapshot, restoreSnapshot, saveSnapshot } from './snapshots.js'
 import { effectText, endpointsText, listLines, raftLines } from './status.js'
-import { canRecover, formSwarm, leaveSwarm, waitForSwarm } from './swarm.js'
+import { canRecover, formSwarm, leaveSwarm, lockedHosts, lockedText, waitForSwarm } from './swarm.js'
 import {
   defaultRole,
   LINK_KEYS,
@@ -392,7 +392,9 @@ export async function start(name: string, host: string, print: Print): Promise<v
   if (!lab.isRunning) requireOutsideExec('start')
   if (!lab.isRunning && lab.plan.internet) await checkSubnet(lab.plan)
   await lab.start(lab.host(host))
+  const locked = await lockedHosts(lab, [lab.host(host)])
   print(`${host} answers`)
+  if (locked.length > 0) print(lockedText(locked))
 }
 
 /** A swarm that does not recover is no failure of the lab: it may be what an exercise is about. */
@@ -402,7 +404,7 @@ const awaitSwarm = (lab: Lab, hosts: readonly LabHost[], terminal: Terminal): Pr
 /** The same for all hosts, and for the simulated workers if they are on. */
 async function awaitLab(lab: Lab, terminal: Terminal): Promise<void> {
   await awaitSwarm(lab, lab.plan.hosts, terminal)
-  if (simulatorPids(lab.plan).length > 0 && canRecover(lab))
+  if (simulatorPids(lab.plan).length > 0 && canRecover(lab, await lockedHosts(lab, lab.plan.hosts)))
     await waitForSimulated(lab.plan, lab.clock).catch((e: Error) => terminal.warn(e.message))
 }
 

@@ -1,9 +1,11 @@
 // Makes the swarm on a lab's hosts match the plan, through the Engine API.
 
 import type { NodeJson } from '../common/api/node.js'
-import { ShoalError, unavailable, unimplemented } from '../common/errors.js'
+import { conflict, ShoalError, unavailable, unimplemented } from '../common/errors.js'
 import { joinHostPort } from '../common/host-port.js'
+import { shellWord } from '../common/shell-word.js'
 import { call } from './api-client.js'
+import { shoalCommand } from './binaries.js'
 import type { Lab } from './lab.js'
 import { type LabHost, type LabPlan, nodeLabels } from './plan.js'
 import { settleAll, until } from './wait.js'
@@ -189,19 +191,43 @@ async function waitForNodes(lab: Lab, manager: LabHost, ids: readonly string[]):
   })
 }
 
-/** Whether most managers are up, and the network has no partition. */
-export function canRecover(lab: Lab): boolean {
+/** Returns the hosts whose manager waits for the unlock key. */
+export async function lockedHosts(lab: Lab, hosts: readonly LabHost[]): Promise<LabHost[]> {
+  const infos = await Promise.all(hosts.map((h) => (lab.isResponsive(h) ? swarmInfo(h).catch(() => null) : null)))
+  return hosts.filter((_, i) => infos[i]?.LocalNodeState === 'locked')
+}
+
+/** Says how to unlock the hosts. */
+export function lockedText(locked: readonly LabHost[]): string {
+  const subject = `${locked.map((h) => h.name).join(', ')} ${locked.length === 1 ? 'is' : 'are'}`
+  const commands = locked.map((h) => `\n  ${shoalCommand()} -H ${shellWord(`unix://${h.socket}`)} swarm unlock`)
+  return `${subject} locked by autolock; enter the unlock key with:${commands.join('')}`
+}
+
+/** Whether most managers are up and not locked, and the network has no partition. */
+export function canRecover(lab: Lab, locked: readonly LabHost[] = []): boolean {
   const managers = lab.plan.hosts.filter((h) => h.role === 'manager')
-  const hasQuorum = managers.filter((h) => lab.isResponsive(h)).length > managers.length / 2
+  const hasQuorum =
+    managers.filter((h) => lab.isResponsive(h) && !locked.some(({ name }) => name === h.name)).length >
+    managers.length / 2
   return hasQuorum && !lab.record.faults.some((f) => f.impairment === null || f.impairment.lossPercent === 100)
 }
 
 /**
  * Waits until the swarm, if there is one, has a leader and these hosts are ready in it. Returns at once if the lab has
  * faults that may prevent that.
+ *
+ * @throws conflict `locked` if one of these hosts is locked, or a manager that the quorum needs
  */
 export async function waitForSwarm(lab: Lab, hosts: readonly LabHost[]): Promise<void> {
-  if (!canRecover(lab)) return
+  const locked = await lockedHosts(lab, lab.plan.hosts)
+  const canElect = canRecover(lab, locked)
+  const unlocked = hosts.filter((host) => !locked.some(({ name }) => name === host.name))
+  if (canElect) await waitForMembers(lab, unlocked)
+  if (unlocked.length < hosts.length || (!canElect && canRecover(lab))) throw conflict('locked', lockedText(locked))
+}
+
+async function waitForMembers(lab: Lab, hosts: readonly LabHost[]): Promise<void> {
   const manager = await findManager(lab, lab.plan.hosts)
   if (!manager) return
   const known = (await listNodes(manager)).map((n) => n.ID)
