@@ -33,8 +33,10 @@ export { createManager } from './manager.js'
 export { forwardTarget } from './node-proxy/index.js'
 export type { TaskContainer } from './node-proxy/task-containers.js'
 export {
+  AUTOLOCK_HINT,
   autoscalePolicy,
   checkConstraint,
+  countVoters,
   desiredReplicas,
   hostnameOf,
   lookUp,

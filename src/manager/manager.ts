@@ -54,6 +54,7 @@ import { LogBroker } from './logs/index.js'
 import { managerDialer } from './manager-dialer.js'
 import { MonitoringComponents } from './monitoring.js'
 import { createNodeProxy, TunnelBroker } from './node-proxy/index.js'
+import { hasAutolock } from './objects/index.js'
 import { RaftJoinClient } from './raft-join.js'
 import { RaftSettings } from './raft-settings.js'
 import { noDrivers, SecretProviders } from './secrets/index.js'
@@ -480,6 +481,7 @@ class SwarmManager implements Manager {
         logger: this.modules.logger.child({ component: 'raft' }),
         stateMachine: this.#store,
         transport: this.#hub.transport,
+        hostnameOf: (nodeId) => this.#store.view().get('node', nodeId)?.description?.hostname,
       },
     )
     return raft
@@ -498,6 +500,7 @@ class SwarmManager implements Manager {
       clock,
       (id) => store.view().get('node', id)?.description?.hostname,
       dial,
+      () => hasAutolock(store.view()),
     )
     const leadership: LeaderSupervisor = new LeaderSupervisor({
       store,

@@ -14,11 +14,12 @@ import { chooseAddresses, type NodeAddresses } from './addresses.js'
 import type { CertificateRenewer } from './certificate-renewer.js'
 import { checkHost, newDataPath } from './data-path.js'
 import { requireLogSpace } from './disk-space.js'
+import { leaveWarning } from './leave-warning.js'
 import type { ManagerSupervisor } from './manager-supervisor.js'
 import type { SwarmMembership } from './membership.js'
 import type { NodeState } from './node-state-store.js'
 import { joinTimeout, type NodeRunner } from './runner.js'
-import { IN_SWARM, LEAVE_LOCKED, leaveWarning, NO_SWARM } from './swarm-messages.js'
+import { IN_SWARM, LEAVE_LOCKED, NO_SWARM } from './swarm-messages.js'
 
 /** Where the node keeps its state. */
 export interface SwarmJoinOptions {
@@ -198,8 +199,8 @@ export class SwarmJoin {
     if (node.status === 'inactive') throw unavailable('notInSwarm', NO_SWARM)
     if (node.status === 'locked' && !force) throw unavailable('locked', LEAVE_LOCKED)
     if (supervisor.manager?.isStarted && !force) {
-      const voters = supervisor.manager.status().members.filter((x) => !x.learner)
-      throw unavailable('managerLeaves', leaveWarning(voters.length, voters.filter((x) => x.reachable).length))
+      const hasAutolock = supervisor.unlockKeys.length > 0
+      throw unavailable('managerLeaves', leaveWarning(node.identity!.nodeId, supervisor.manager.status(), hasAutolock))
     }
   }
 }

@@ -23,14 +23,3 @@ export const RAFT_LOG_MISSING =
 /** The error for a `join` that no manager has completed in time. */
 export const JOIN_TIMEOUT =
   'Timeout was reached before node joined. The attempt to join the swarm will continue in the background. Use the "docker info" command to see the current swarm status of your node.'
-
-/**
- * Why a manager should not leave. `voters`: the managers that vote, this one included; `reachable`: how many of them
- * can be reached.
- */
-export function leaveWarning(voters: number, reachable: number): string {
-  const start = 'You are attempting to leave the swarm on a node that is participating as a manager. '
-  return voters <= 1
-    ? `${start}Removing the last manager erases all current state of the swarm. Use \`--force\` to ignore this message. `
-    : `${start}Removing this node leaves ${reachable - 1} managers out of ${voters}. Without a Raft quorum your swarm will be inaccessible. The only way to restore a swarm that has lost consensus is to reinitialize it with \`--force-new-cluster\`. Use \`--force\` to suppress this message. `
-}

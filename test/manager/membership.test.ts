@@ -94,14 +94,14 @@ test.serial('the last manager is not demoted, nor one that the quorum needs; a m
   try {
     const only = lab.managers[0]!
     await t.throwsAsync(setRole(only, only.identity.nodeId, 0), {
-      message: 'attempting to demote the last manager of the swarm',
+      message: 'attempting to demote the last manager of the swarm; promote another node first',
     })
     await t.throwsAsync(
       only.manager.control.remove(
         RemoveRequest.create({ kind: ObjectKind.KIND_NODE, id: only.identity.nodeId, force: true }),
       ),
       {
-        message: `node ${only.identity.nodeId} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal`,
+        message: `node ${only.identity.nodeId} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal, which is not possible now: attempting to demote the last manager of the swarm; promote another node first`,
       },
     )
     t.is(

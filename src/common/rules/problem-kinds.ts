@@ -160,7 +160,7 @@ const DEFINITIONS = {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'The leader cannot connect to this manager',
-    remedy: 'Check that shoald runs there, and that port 2377 is open',
+    remedy: 'Check that shoald runs there and is not locked, and that port 2377 is open',
     isPublic: true,
   },
   manager_not_joined: {

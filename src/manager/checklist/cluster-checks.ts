@@ -6,6 +6,8 @@ import { remedy, step } from '../../common/rules/remedy.js'
 import { type DirectoryReports, targetDirectory } from '../backups/target-directories.js'
 import { isDirectory } from '../backups/targets.js'
 import { unreachableManagers } from '../failover/quorum.js'
+import { hasAutolock } from '../objects/index.js'
+import { unlockOr } from '../problems/index.js'
 import type { ReadView } from '../store/index.js'
 import { hostnames } from '../volume-model/index.js'
 import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
@@ -22,7 +24,7 @@ const forAdmins =
 
 export const managers: Check = ({ view, forecast }) => {
   const count = view.list('node').filter((node) => node.managerStatus).length
-  const unreachable = hostnames(unreachableManagers(view))
+  const unreachable = unreachableManagers(view)
   if (count < MANAGERS_MIN)
     return [
       failed(
@@ -30,8 +32,10 @@ export const managers: Check = ({ view, forecast }) => {
         remedy(step`add hosts with \`shoal node add --role manager USER@HOST\``, step`or run shoal node promote NODE`),
       ),
     ]
-  if (unreachable)
-    return [failed(`the leader cannot reach ${unreachable}`, remedy('start shoald there, and open port 2377'))]
+  if (unreachable.length > 0) {
+    const advice = unlockOr(hasAutolock(view) ? unreachable : [], 'start shoald there, and open port 2377')
+    return [failed(`the leader cannot reach ${hostnames(unreachable)}`, advice)]
+  }
   // A full disk can cost the quorum too.
   const [reason] = forecast.Failures.flatMap(({ Reasons }) => Reasons.filter(({ Kind }) => Kind === 'quorum'))
   return reason ? [failed(`if a host fails, ${reason.Cause}`, { remedy: reason.Remedy })] : []

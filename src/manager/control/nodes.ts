@@ -1,15 +1,5 @@
-import {
-  type Node,
-  NodeAvailability,
-  NodeRole,
-  NodeState,
-  RemovedNode,
-  TaskState,
-  TaskStatus,
-  type UpdateRequest,
-} from '#proto'
+import { NodeAvailability, NodeRole, NodeState, RemovedNode, TaskState, TaskStatus, type UpdateRequest } from '#proto'
 import type { Clock } from '../../common/index.js'
-import type { RaftNode } from '../../raft/index.js'
 import { timestamp } from '../ca/index.js'
 import type { Admission } from '../feature/index.js'
 import { withConfirmedHostname } from '../node-reports/index.js'
@@ -22,13 +12,11 @@ import {
   requireStoredFeatures,
 } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
+import { demotionRefusal, type RaftView, removalRefusal } from './manager-refusals.js'
 
 /** A removed node's certificate is refused until a week after it has expired. */
 const FORGET_AFTER_EXPIRY_MS = 7 * 24 * 3_600_000
 const NANOS_PER_MS = 1e6
-const QUORUM_LOSS = "can't remove member from the raft: this would result in a loss of quorum"
-
-type RaftView = Pick<RaftNode, 'canRemove' | 'status'>
 
 /** Changes and removes the cluster's nodes. */
 export class NodeControl {
@@ -55,12 +43,8 @@ export class NodeControl {
       const node = tx.get('node', request.id)
       if (!node) throw objectNotFound('node', request.id)
       if (node.spec?.desiredRole === NodeRole.MANAGER && spec.desiredRole === NodeRole.WORKER) {
-        const managers = tx.list('node').filter((n) => n.spec?.desiredRole === NodeRole.MANAGER)
-        if (managers.length === 1 && managers[0]?.id === node.id)
-          throw refused('lastManager', 'attempting to demote the last manager of the swarm')
-        const member = this.raft.status().members.find((m) => m.nodeId === node.id)
-        if (member && !this.raft.canRemove(member.raftId))
-          throw refused('quorumLoss', `${QUORUM_LOSS}${this.#quorumRemedy(managers)}`, { node: node.id })
+        const refusal = demotionRefusal(node, tx, this.raft)
+        if (refusal) throw refusal
       }
       for (const admission of this.admissions) admission.validateNode?.(node, { ...node, spec }, tx)
       const isPromoted = node.spec?.desiredRole !== NodeRole.MANAGER && spec.desiredRole === NodeRole.MANAGER
@@ -74,26 +58,13 @@ export class NodeControl {
     })
   }
 
-  /** Names the managers that do not count towards the quorum now. */
-  #quorumRemedy(managers: readonly Node[]): string {
-    const voters = this.raft.status().members.filter((m) => m.reachable && !m.learner)
-    const missing = managers.filter((n) => !voters.some((m) => m.nodeId === n.id)).map(hostnameOf)
-    if (missing.length === 0) return ''
-    return `; first wait until "shoal node ls" shows ${missing.join(', ')} as Reachable, or demote the managers that are lost`
-  }
-
   /** Removes a node. From then on every node refuses its certificate. */
   async remove(id: string, force: boolean): Promise<void> {
     await this.store.update((tx) => {
       const node = tx.get('node', id)
       if (!node) throw objectNotFound('node', id)
-      const member = this.raft.status().members.some((m) => m.nodeId === id)
-      if (node.spec?.desiredRole === NodeRole.MANAGER || member)
-        throw refused(
-          'isManager',
-          `node ${id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal`,
-          { node: id },
-        )
+      const refusal = removalRefusal(node, tx, this.raft)
+      if (refusal) throw refusal
       for (const admission of this.admissions) admission.validateNodeRemoval?.(tx, node, force)
       if (!force && node.status?.state === NodeState.NODE_READY)
         throw refused('notDown', `node ${id} is not down and can't be removed`, { node: id })

@@ -38,6 +38,7 @@ export class LeaderConnection {
     /** A node's host name, for error messages. */
     private readonly hostnameOf: (nodeId: string) => string | undefined = () => undefined,
     private readonly dial: DialGrpc = dialGrpc,
+    private readonly hasAutolock: () => boolean = () => false,
   ) {
     this.#leaderSeenAt = clock.monotonic()
     this.#stops = [
@@ -167,7 +168,10 @@ export class LeaderConnection {
 
   #noLeader(): ShoalError {
     const { raftId, members } = this.raft.status()
-    return noLeader(members.map((m) => ({ ...m, own: raftId })))
+    return noLeader(
+      members.map((m) => ({ ...m, own: raftId })),
+      this.hasAutolock(),
+    )
   }
 
   /** Whether the connection succeeds. False as soon as the leader changes, so that a dead leader blocks no caller. */

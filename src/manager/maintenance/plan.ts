@@ -15,7 +15,7 @@ import { printable } from '../../common/printable.js'
 import { UPGRADE_REMEDY } from '../../common/rules/features.js'
 import { shellWord } from '../../common/shell-word.js'
 import { compareShoalVersions, isShoalVersion, skipsRelease } from '../../common/shoal-version.js'
-import { hostnameOf, isLostNode, isManager, lookUp } from '../objects/index.js'
+import { hasAutolock, hostnameOf, isLostNode, isManager, lookUp } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { volumeName } from '../volume-model/index.js'
 import type { MaintenancePlan, PlannedSteps } from './contract.js'
@@ -136,8 +136,7 @@ function whyUnsupported(node: Node, field: 'upgradeUnsupported' | 'rebootUnsuppo
   return reported ? nodeText(reported[field]) : 'the node has not reported whether it supports this'
 }
 
-const isLockedAtStart = (view: ReadView, node: Node): boolean =>
-  isManager(node) && view.cluster()?.spec?.autoLockManagers === true
+const isLockedAtStart = (view: ReadView, node: Node): boolean => isManager(node) && hasAutolock(view)
 
 function planReboot(view: ReadView, request: StartMaintenanceRequest): PlannedSteps {
   const named = new Set(request.nodes.map((reference) => lookUp(view, 'node', reference)))

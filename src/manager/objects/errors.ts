@@ -4,6 +4,10 @@ import { NO_LEADER_TEXT } from '../../raft/index.js'
 /** This and the following messages are Docker's. Clients match on them, so they stay unchanged. */
 export const NO_LEADER = NO_LEADER_TEXT
 
+/** A locked manager cannot read its TLS key, so to the others it looks like one that is down. */
+export const AUTOLOCK_HINT =
+  'Autolock is on, so a manager whose daemon has restarted is locked until you run "docker swarm unlock" on it.'
+
 export interface VoterCounts {
   readonly managers: number
   readonly needed: number
@@ -24,7 +28,7 @@ export function countVoters(members: readonly SeenMember[]): VoterCounts {
 }
 
 /** Docker's message, followed by how many managers there are, how many are needed, and how many this one reaches. */
-export function noLeader(members: readonly SeenMember[]): ShoalError {
+export function noLeader(members: readonly SeenMember[], hasAutolock = false): ShoalError {
   const { managers, needed, reached, missing, isPartialPartition } = countVoters(members)
   if (managers === 0) return unavailable('noLeader', NO_LEADER)
   const gone = missing
@@ -36,7 +40,8 @@ export function noLeader(members: readonly SeenMember[]): ShoalError {
     `${NO_LEADER} This swarm has ${managers} manager${managers === 1 ? '' : 's'} and needs ${needed} of them; ` +
       `this one reaches ${reached === 1 ? 'only itself' : `${reached}, itself included`}` +
       (gone.length > 0 ? `, and not ${gone.join(', ')}.` : '.') +
-      (isPartialPartition ? ' The others may still reach a leader: try another manager.' : ''),
+      (isPartialPartition ? ' The others may still reach a leader: try another manager.' : '') +
+      (hasAutolock && missing.length > 0 ? ` ${AUTOLOCK_HINT}` : ''),
     { managers, needed, reached },
   )
 }

@@ -87,6 +87,9 @@ export const LEADERSHIP_CHANGE = 'Node moved to "unknown" state due to leadershi
 /** Whether the node has the manager role. A manager has all of the cluster's keys, so its reports are trusted. */
 export const isManager = (node: Node): boolean => node.role === NodeRole.MANAGER
 
+/** Whether managers need the unlock key after a restart of their daemon. */
+export const hasAutolock = (view: Pick<ReadView, 'cluster'>): boolean => view.cluster()?.spec?.autoLockManagers === true
+
 /** Whether the node is ready, and has missed no heartbeats. */
 export const isResponsive = (node: Node | null): boolean =>
   node?.status?.state === NodeState.NODE_READY && !node.status.unresponsive

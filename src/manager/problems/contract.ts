@@ -21,6 +21,11 @@ export interface Problem extends Remedy {
   readonly subject: Subject
   /** What is wrong, as one line that follows the subject: "is not responding". */
   readonly cause: string
+  /**
+   * Set if the cause can become another one while a service is down. Texts that differ only in details, such as counts and
+   * nodes, have the same. The incident names the cause that has lasted longest.
+   */
+  readonly causeId?: string
   /** Set if it only states the effect of another problem of its subject. It then gets the remedy of that cause. */
   readonly inheritsRemedy?: boolean
   /**

@@ -26,7 +26,7 @@ const LIKELY_CAUSE_MS = 5 * 60_000
 const POWER_ON_MS = 2 * 60_000
 /** How long an incident with a summary is kept after its end, in ms, so that the next leader can still record it. */
 const ENDED_KEPT_MS = 5 * 60_000
-const TEXT_LENGTH_MAX = 200
+export const TEXT_LENGTH_MAX = 200
 
 export interface Evaluation {
   readonly problems: readonly Problem[]
@@ -298,7 +298,7 @@ function grouped(
     incident.members.push(member)
     if (member.key !== incidentKey && incident.cause) continue
     incident.beganMs = Math.floor(Math.min(incident.beganMs, problem.lastSeenMs ?? member.sinceWallMs))
-    // The first text stays, since it can have a figure that changes all the time.
+    // The first text stays, since it can have a figure that changes all the time. See also lasting-causes.ts.
     if (incident.cause && member.key !== POWER_FAILURE_KEY) continue
     incident.subjectType = problem.subject.type
     incident.subjectName = printable(problem.subject.name, TEXT_LENGTH_MAX)

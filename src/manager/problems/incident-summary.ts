@@ -95,7 +95,9 @@ export function recordOutages(
     begin(incidents.get(POWER_FAILURE_KEY)!, 'service', name, powerFailure!.beganMs)
   const lasting = new Set<IncidentOutage | undefined>()
   for (const { problem, member, cause, incidentKey } of [...present.values()].filter(isOutageNow)) {
-    if (lasting.has(recent.get(subjectText(problem))?.outage) || isFirstStart(problem, view)) continue
+    const known = recent.get(subjectText(problem))?.outage
+    // A new service that could not start stays down until its first task runs.
+    if (lasting.has(known) || (known?.untilMs !== 0 && isFirstStart(problem, view))) continue
     const isWithNode = cause?.lastSeenMs && nowMs - (cause.sinceMs ?? 0) <= WITH_NODE_MS
     // A gateway needs some failed requests to notice that the domain's service is down.
     const ofService = cause && problem.subject.type === 'domain' ? recent.get(subjectText(cause)) : undefined

@@ -6,12 +6,13 @@ import { severityOf } from '../../common/rules/problem-kinds.js'
 import { remedy } from '../../common/rules/remedy.js'
 import type { RaftNode } from '../../raft/index.js'
 import { NO_LEADER_MS } from '../leader/index.js'
-import { clusterMs, millis } from '../objects/index.js'
+import { clusterMs, hasAutolock, millis } from '../objects/index.js'
 import type { Commit, ReadView, ReplicatedStore } from '../store/index.js'
 import { runningHostIds } from '../volume-model/index.js'
 import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, StatusSource } from './contract.js'
 import { copyWithProblem } from './copy-problems.js'
 import { nextIncidents, withStored } from './incident-state.js'
+import { type CauseDurations, withLastingCauses } from './lasting-causes.js'
 import { nodeProblems } from './node-rules.js'
 import {
   type FirstTerm,
@@ -63,6 +64,7 @@ export class StatusMonitor implements StatusSource {
   readonly #stops: (() => void)[] = []
   /** The stored incidents with the changes since, which the leader may not be able to store. */
   #incidents: readonly Incident[] = []
+  #causeDurations: CauseDurations = new Map()
   readonly #seenStored = new WeakSet<Incident>()
   /** The Raft term of the last evaluation, if this manager led it. */
   #ledTerm: number | null = null
@@ -143,11 +145,11 @@ export class StatusMonitor implements StatusSource {
     this.#services.setRunningHosts(runningIds)
     const evaluated = this.#services.evaluate(view, clusterMs(now))
     const services = evaluated.map((s) => s.summary)
-    const unresponsiveMs = this.modules.unresponsiveMs?.()
+    const context = { unresponsiveMs: this.modules.unresponsiveMs?.(), hasAutolock: hasAutolock(view) }
     const found = [
       ...commitProblems(this.modules.raft.status(), nodes, this.modules.commitFailure?.() ?? null),
       ...swarmProblems(nodes),
-      ...nodes.flatMap((node) => nodeProblems(node, unresponsiveMs, runningIds.includes(node.id))),
+      ...nodes.flatMap((node) => nodeProblems(node, { ...context, isHostRunning: runningIds.includes(node.id) })),
       ...evaluated.flatMap((s) => s.problems),
       ...this.modules.rules.flatMap((rule) => this.#runRule(rule, view, now)),
     ]
@@ -257,7 +259,9 @@ export class StatusMonitor implements StatusSource {
     this.#readStoredIncidents(view)
     const powerFailure = this.#detectPowerFailure(view, now)
     const { incidents, present, work } = nextIncidents(this.#incidents, { problems, view, now, powerFailure })
-    this.#incidents = incidents
+    const lasting = withLastingCauses(incidents, present, this.#causeDurations, millis(now))
+    this.#incidents = lasting.incidents
+    this.#causeDurations = lasting.durations
     const offsetMs = this.modules.clock.monotonic() - clusterMs(now)
     const observed = [...present.values()]
     return problems.concat(present.get(POWER_FAILURE_KEY)?.problem ?? []).map((problem) => {

@@ -1,8 +1,8 @@
 import { type Node, NodeRole, NodeState, Reachability } from '#proto'
 import { humanDuration } from '../../common/duration.js'
 import { UNFINISHED_SWITCH_LABEL } from '../../common/index.js'
-import { onHost, remedy, step } from '../../common/rules/remedy.js'
-import { HEARTBEAT_FAILURE, isLostNode, LEADERSHIP_CHANGE, millis } from '../objects/index.js'
+import { onHost, type Remedy, type RemedyStep, remedy, step } from '../../common/rules/remedy.js'
+import { HEARTBEAT_FAILURE, isLostNode, isManager, LEADERSHIP_CHANGE, millis } from '../objects/index.js'
 import type { Problem } from './contract.js'
 import { diskProblems } from './disk-rules.js'
 
@@ -21,9 +21,32 @@ const CAUSES: ReadonlyMap<string, string> = new Map([
 /** The name by which users know a node. */
 export const nodeName = (node: Node): string => node.spec?.annotations?.name || node.description?.hostname || node.id
 
-/** The problems of one node. `isHostRunning`: it is known to run, although the node is down. */
-export function nodeProblems(node: Node, unresponsiveMs = 0, isHostRunning = false): Problem[] {
+/**
+ * The remedy for managers that do not answer. With autolock it begins with the unlock key: a locked manager cannot read
+ * its TLS key, so to the others it looks like one that is down.
+ */
+export function unlockOr(mayBeLocked: readonly Node[], otherwise: string, ...others: readonly RemedyStep[]): Remedy {
+  const names = mayBeLocked.map(nodeName).sort()
+  const [first, second] = names
+  if (first === undefined) return remedy(otherwise, ...others)
+  const unlock = second
+    ? step`those of ${names.join(', ')} whose daemon has restarted are locked by autolock: run \`shoal swarm unlock\` on each`
+    : step`if its daemon has restarted, ${first} is locked by autolock: run \`shoal swarm unlock\` there`
+  return remedy(onHost(first, unlock), `otherwise ${otherwise}`, ...others)
+}
+
+export interface NodeContext {
+  readonly unresponsiveMs?: number | undefined
+  /** Whether the host is known to run, although the node is down. */
+  readonly isHostRunning?: boolean
+  readonly hasAutolock?: boolean
+}
+
+/** The problems of one node. */
+export function nodeProblems(node: Node, context: NodeContext = {}): Problem[] {
+  const { unresponsiveMs = 0, isHostRunning, hasAutolock } = context
   const subject = { type: 'node', name: nodeName(node), id: node.id } as const
+  const mayBeLocked = hasAutolock && (node.managerStatus || isManager(node)) ? [node] : []
   // A change of the status is the last write to a node that is gone, unless an operator has updated it since.
   const sinceMs = millis(node.meta?.updatedAt ?? null) || undefined
   const problems: Problem[] = []
@@ -38,8 +61,9 @@ export function nodeProblems(node: Node, unresponsiveMs = 0, isHostRunning = fal
       subject,
       cause: CAUSES.get(message) ?? `is ${state}${message && `: ${message}`}`,
       ...(isHostRunning
-        ? remedy('the host still runs: start shoald there, and check that it reaches the managers')
-        : remedy(
+        ? unlockOr(mayBeLocked, 'the host still runs: start shoald there, and check that it reaches the managers')
+        : unlockOr(
+            mayBeLocked,
             'check the host, its network and shoald',
             step`if it is gone for good: shoal node rm ${force} ${node.id}`,
           )),
@@ -53,7 +77,7 @@ export function nodeProblems(node: Node, unresponsiveMs = 0, isHostRunning = fal
       kind: 'manager_unreachable',
       subject,
       cause: `the leader cannot reach it at ${node.managerStatus.address}`,
-      remedy: 'check that shoald runs there, and that no firewall blocks this port',
+      ...unlockOr(mayBeLocked, 'check that shoald runs there, and that no firewall blocks this port'),
       isUndecided: !state && node.status?.unresponsive === true,
       sinceMs,
     })

@@ -191,14 +191,16 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
   const crashing = (cause: Cause, prefix = ''): Finding => ({
     kind: CRASH_LOOP,
     cause: prefix + cause.text,
+    causeId: CRASH_LOOP,
     ...remedy(step`see shoal service logs ${name}`),
     suspectedUpdate: {},
     isCritical,
     task: cause.task,
   })
-  const missing = ({ text, task, isFinal }: Cause, isStuck = isFinal): Finding => ({
+  const missing = ({ id, text, task, isFinal }: Cause, isStuck = isFinal): Finding => ({
     kind: 'tasks_missing',
     cause: count + text,
+    causeId: id ?? text.replace(/\d+/g, ''),
     ...remedy(
       isFinal ? step`to start it again: shoal service restart ${name}` : step`see shoal service explain ${name}`,
     ),
@@ -222,7 +224,13 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
     const port = closedDomainPort(closed, service)
     const text = `a task runs, but ${port === undefined ? startupText(closed) : closedPortText(closed, port)}`
     const cause = `${running} of ${wanted} tasks are ready: ${text}`
-    return [{ ...missing({ text, task: closed }, isOverdue), cause, progressMs: updateProgressMs(state, [closed]) }]
+    return [
+      {
+        ...missing({ id: 'not ready', text, task: closed }, isOverdue),
+        cause,
+        progressMs: updateProgressMs(state, [closed]),
+      },
+    ]
   }
   if (exit) return [missing(exit, exit.isFinal || history.keepsBeingRejected())]
   if (condition.desired === 0) return [missing({ text: 'its nodes are down' }, true)]

@@ -1,11 +1,11 @@
 import type { Node } from '#proto'
 import { discarding, type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import { FREE_BYTES_FLOOR, type RaftNodeStatus } from '../../raft/index.js'
-import { clusterMs, countVoters, noLeader } from '../objects/index.js'
+import { clusterMs, countVoters, hasAutolock, noLeader } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { Problem, Subject } from './contract.js'
 import { diskProblems } from './disk-rules.js'
-import { nodeName } from './node-rules.js'
+import { nodeName, unlockOr } from './node-rules.js'
 
 /** The kind of the problem that a manager reports while it has no leader. */
 export const QUORUM_LOST = 'quorum_lost'
@@ -23,7 +23,7 @@ const FLOOR = `${FREE_BYTES_FLOOR / 2 ** 20} MiB`
  */
 export function quorumProblems(
   { raftId, members }: RaftNodeStatus,
-  view: Pick<ReadView, 'get'>,
+  view: Pick<ReadView, 'get' | 'cluster'>,
   sinceMs: number,
 ): Problem[] {
   const missing = members.flatMap((m) => (m.reachable || m.raftId === raftId ? [] : (view.get('node', m.nodeId) ?? [])))
@@ -41,14 +41,16 @@ export function quorumProblems(
   const fullCount = disks.filter((p) => p.kind === 'disk_unwritable').length
   const state = fullCount === disks.length ? 'full' : 'nearly full'
   const seen = members.map((m) => ({ ...m, own: raftId }))
+  const mayBeLocked = hasAutolock(view) ? missing : []
   // A recovery beside a working quorum would split the swarm in two.
   const reconnect = (lead: string): Remedy =>
     countVoters(seen).isPartialPartition
       ? remedy(
           step`${lead}run \`shoal status\` on another manager, and check the network and firewall between this manager and the missing ones`,
         )
-      : remedy(
-          `${lead}start or reconnect the missing managers`,
+      : unlockOr(
+          mayBeLocked,
+          `${mayBeLocked.length > 0 ? '' : lead}start or reconnect the missing managers`,
           discarding(
             'the changes that only they have',
             step`if they are lost for good, and no other manager has a leader: shoal swarm recover`,

@@ -17,6 +17,8 @@ import {
 /** Why tasks of a service do not run, with the task whose log may say more. */
 export interface Cause {
   readonly text: string
+  /** The problem's `causeId`, if the text has other details than numbers. */
+  readonly id?: string
   readonly task?: Task
   /** Set if the slot stays empty until an operator acts. */
   readonly isFinal?: boolean
@@ -109,7 +111,7 @@ export class TaskHistory {
     const isReplaced = idle.some((slot) => slot.includes(exit) && isWanted(slot.at(-1)!.task))
     const verb = EXIT_VERBS[stateOf(task)] ?? 'failed'
     const next = isReplaced ? 'it is being restarted' : `it is not restarted: ${restartLimit(task)}`
-    return { task, isFinal: !isReplaced, text: `a task ${verb}${this.#ending(task)}; ${next}` }
+    return { id: `${verb}; ${next}`, task, isFinal: !isReplaced, text: `a task ${verb}${this.#ending(task)}; ${next}` }
   }
 
   /** The tasks that still run, and are not replaced, although the daemon of their host does not answer. */

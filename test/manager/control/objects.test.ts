@@ -317,7 +317,7 @@ test('a demotion that would lose the quorum is refused when asked for', async (t
   const demoted = NodeSpec.create({ annotations: Annotations.create() })
   await t.throwsAsync(lab.update(KIND_NODE, a!.id, { node: demoted }), {
     message:
-      /^can't remove member from the raft: this would result in a loss of quorum; first wait .* shows joining as/,
+      /^can't remove member from the raft: this would result in a loss of quorum: no other manager has joined yet; first wait .* shows joining as Reachable$/,
   })
   lab.canRemove = true
   await lab.update(KIND_NODE, a!.id, { node: demoted })

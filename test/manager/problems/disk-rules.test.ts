@@ -61,7 +61,8 @@ test('a lost quorum names the missing managers with full disks, and proposes no 
   const withFull = (...full: string[]): Problem[] => {
     const get = (_: string, id: string): Node =>
       Node.create({ id, description: NodeDescription.create({ disk: full.includes(id) ? fullDisk(VOLUME) : null }) })
-    return quorumProblems({ raftId: 3, members } as unknown as RaftNodeStatus, { get } as Pick<ReadView, 'get'>, 0)
+    const view = { get, cluster: () => null } as Pick<ReadView, 'get' | 'cluster'>
+    return quorumProblems({ raftId: 3, members } as unknown as RaftNodeStatus, view, 0)
   }
   const [lost, ...disks] = withFull('m1', 'm2')
   t.regex(lost!.cause, /m1, m2 last reported a full disk/)

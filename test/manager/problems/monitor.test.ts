@@ -11,7 +11,9 @@ import {
   UpdateStatus,
 } from '#proto'
 import { runAtOnce, UNFINISHED_SWITCH_LABEL } from '../../../src/common/index.js'
-import { serviceStatuses } from '../../../src/manager/objects/index.js'
+import { managers } from '../../../src/manager/checklist/cluster-checks.js'
+import type { ChecklistFacts } from '../../../src/manager/checklist/contract.js'
+import { noLeader, serviceStatuses } from '../../../src/manager/objects/index.js'
 import type { ProblemRule, StatusSource } from '../../../src/manager/problems/index.js'
 import { RecentTasks } from '../../../src/manager/problems/recent-tasks.js'
 import { RUNS, startCluster, type TestCluster } from '../support/cluster.js'
@@ -328,4 +330,38 @@ test('a service that cron starts is a problem only after a run that has failed',
   for (const runMs of [500, 500, 500, 500, 40_000]) t.deepEqual(await run(TaskState.TASK_COMPLETE, runMs), [])
   t.regex((await run(TaskState.TASK_FAILED, 500)).join(), /a task failed on n1/)
   t.deepEqual(await run(TaskState.TASK_COMPLETE, 500), [])
+})
+
+test('with autolock, each report of a manager that does not answer names swarm unlock first', async (t) => {
+  const c = await startCluster(4)
+  const raft = new FakeRaft()
+  const monitor = startMonitor(c, raft)
+  for (const id of ['n1', 'n2']) await makeManager(c, id, Reachability.REACHABLE)
+  await makeManager(c, 'n3', Reachability.UNREACHABLE)
+  for (const id of ['n3', 'n4']) await c.lose(id)
+  const firstSteps = (): unknown[] =>
+    monitor.current().problems.map(({ kind, subject, remedySteps }) => {
+      const { command = [], host = '' } = remedySteps![0]!
+      return [kind, subject.name, ...command, host].filter(Boolean).join(' ')
+    })
+  const check = () =>
+    managers({ view: c.store.view(), forecast: { Failures: [] } } as unknown as ChecklistFacts)![0]!.Remedy
+  t.deepEqual(firstSteps(), ['node_down n3', 'manager_unreachable n3', 'node_down n4'])
+  t.notRegex(check(), /unlock/)
+  await c.store.update((tx) => {
+    const cluster = tx.cluster()!
+    tx.update('cluster', { ...cluster, spec: { ...cluster.spec!, autoLockManagers: true } })
+  })
+  t.deepEqual(firstSteps(), ['node_down n3 swarm unlock n3', 'manager_unreachable n3 swarm unlock n3', 'node_down n4'])
+  t.regex(check(), /n3 is locked by autolock: run `shoal swarm unlock` there; otherwise start shoald/)
+
+  raft.set(0, [1])
+  await c.clock.advance(15_000)
+  t.regex(
+    monitor.current().problems[0]!.remedy,
+    /^those of n2, n3 .* locked .*swarm unlock.*; otherwise start .*recover/,
+  )
+  const members = raft.status().members.map((member) => ({ ...member, own: 1 }))
+  t.regex(noLeader(members, true).message, /reaches only itself, .* "docker swarm unlock"/)
+  t.notRegex(noLeader(members).message, /unlock/)
 })
