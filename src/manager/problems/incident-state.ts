@@ -26,7 +26,7 @@ const LIKELY_CAUSE_MS = 5 * 60_000
 const POWER_ON_MS = 2 * 60_000
 /** How long an incident with a summary is kept after its end, in ms, so that the next leader can still record it. */
 const ENDED_KEPT_MS = 5 * 60_000
-export const TEXT_LENGTH_MAX = 200
+const TEXT_LENGTH_MAX = 200
 
 export interface Evaluation {
   readonly problems: readonly Problem[]

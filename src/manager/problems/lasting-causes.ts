@@ -2,10 +2,12 @@
 // of a task's start. Pure.
 import type { Incident, IncidentOutage } from '#proto'
 import { printable } from '../../common/printable.js'
-import { type Present, TEXT_LENGTH_MAX } from './incident-state.js'
+import type { Present } from './incident-state.js'
 
 /** Of an outage with more causes, the shortest are forgotten. */
 const CAUSES_MAX = 16
+/** The error of a container that cannot start has its reason at the end, after about 200 characters. */
+const TEXT_LENGTH_MAX = 400
 
 interface TimedCause {
   /** The problem's `causeId`. Null if this manager has not seen the cause itself. */
