@@ -32,7 +32,7 @@ import {
 } from './simulated.js'
 import { checkNotRestoring, deleteSnapshot, readSnapshot, restoreSnapshot, saveSnapshot } from './snapshots.js'
 import { effectText, endpointsText, labLines, listLines, raftLines, withTime } from './status.js'
-import { canRecover, formSwarm, leaveSwarm, waitForSwarm } from './swarm.js'
+import { canRecover, formSwarm, leaveSwarm, lockedHosts, lockedText, waitForSwarm } from './swarm.js'
 import {
   defaultRole,
   LINK_KEYS,
@@ -410,7 +410,9 @@ export async function start(name: string, host: string, print: Print): Promise<v
   if (!lab.isRunning && lab.plan.internet) await checkSubnet(lab.plan)
   await lab.start(lab.host(host))
   await loadMissedImages(lab, [lab.host(host)], print)
+  const locked = await lockedHosts(lab, [lab.host(host)])
   print(`${host} answers`)
+  if (locked.length > 0) print(lockedText(locked))
 }
 
 /** A swarm that does not recover is no failure of the lab: it may be what an exercise is about. */
@@ -421,7 +423,7 @@ const awaitSwarm = (lab: Lab, hosts: readonly LabHost[], terminal: Terminal): Pr
 async function awaitLab(lab: Lab, terminal: Terminal, served: readonly string[] = []): Promise<void> {
   await loadMissedImages(lab, lab.plan.hosts, terminal.warn)
   await awaitSwarm(lab, lab.plan.hosts, terminal)
-  if (!canRecover(lab)) return
+  if (!canRecover(lab, await lockedHosts(lab, lab.plan.hosts))) return
   const warn = (e: Error): void => terminal.warn(e.message)
   if (simulatorPids(lab.plan).length > 0) await waitForSimulated(lab.plan, lab.clock).catch(warn)
   await waitForPorts(lab, served).catch(warn)

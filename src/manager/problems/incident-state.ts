@@ -298,7 +298,7 @@ function grouped(
     incident.members.push(member)
     if (member.key !== incidentKey && incident.cause) continue
     incident.beganMs = Math.floor(Math.min(incident.beganMs, problem.lastSeenMs ?? member.sinceWallMs))
-    // The first text stays, since it can have a figure that changes all the time.
+    // The first text stays, since it can have a figure that changes all the time. See also lasting-causes.ts.
     if (incident.cause && member.key !== POWER_FAILURE_KEY) continue
     incident.subjectType = problem.subject.type
     incident.subjectName = printable(problem.subject.name, TEXT_LENGTH_MAX)
