@@ -55,6 +55,8 @@ interface Resource {
   readonly kind: ObjectKind
   readonly filters: readonly string[]
   readonly json: (o: AnyObject) => object
+  /** For a single object, if that has more fields than those of a list. */
+  readonly inspectedJson?: (o: AnyObject) => object
   readonly shape: Shape
   readonly spec: (body: unknown) => AnySpec
   readonly create?: boolean
@@ -72,7 +74,7 @@ export function serveObjects(app: FastifyInstance, m: ApiModules, r: Resource): 
     const { objects } = await control().list({ kind: r.kind, filters: toListFilters(filters) })
     return objects.map(r.json)
   })
-  app.get<P>(`/${r.path}/:id`, async (request) => r.json(await resolve(request.params.id)))
+  app.get<P>(`/${r.path}/:id`, async (request) => (r.inspectedJson ?? r.json)(await resolve(request.params.id)))
   app.post<P>(`/${r.path}/:id/update`, async (request, reply) => {
     const found = await resolve(request.params.id)
     const spec = r.spec(request.body)

@@ -103,8 +103,8 @@ export interface ClusterBackend {
   control(): ControlApi
   /** This manager's replica of the cluster's objects, which may lag behind the leader's. @throws as `control` does */
   view(): ReadView
-  /** This manager's own view of Raft. @throws as `control` does */
-  raftStatus(): ReturnType<Manager['status']>
+  /** The managers' views of Raft. @throws as `control` does */
+  raftInspector(): Manager['raftInspector']
   /** The gateway, volumes, backups and the manager's other features. @throws as `control` does */
   features(): Manager['features']
   /** The proxy to other nodes; null if this node is not a manager. */

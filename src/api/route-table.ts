@@ -96,6 +96,8 @@ const FOR_VIEWERS: Rules = {
   'GET /services/:id': { target: service, filter: filters.specObject },
   'GET /services/:id/logs': { target: service },
   'GET /shoal/services/:id/explain': { target: service },
+  // The handler sends its probes only from the containers of the user's stacks.
+  'GET /shoal/services/:id/trace': { target: service },
   'GET /tasks/:id': { target: taskInPath, filter: filters.byRole },
   'GET /tasks/:id/logs': { target: taskInPath },
   'GET /containers/json': { filter: filters.containers },
@@ -439,6 +441,7 @@ const FOR_ADMINS: Rules = {
   'POST /shoal/node/images': { audit: { action: 'node images' } },
   'GET /shoal/node/packages/:digest': {},
   'PUT /shoal/node/packages/:digest': { audit: { action: 'package upload' } },
+  'POST /shoal/node/probe': { audit: null },
   'GET /shoal/node/raft': {},
   'GET /shoal/node/stats': {},
   'GET /shoal/node/volume-copies': {},

@@ -65,6 +65,7 @@ import { registerSecrets } from './routes/secrets.js'
 import { registerServiceForward } from './routes/service-forward.js'
 import { registerServiceOperations } from './routes/service-operations.js'
 import { registerServiceRun } from './routes/service-run.js'
+import { registerServiceTrace } from './routes/service-trace.js'
 import { registerServices } from './routes/services.js'
 import { registerStackConnections } from './routes/stack-connections.js'
 import { registerStackEnv } from './routes/stack-env.js'
@@ -274,6 +275,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerQuotas(app, modules)
   registerStackEnv(app, modules)
   registerServiceForward(app, modules)
+  registerServiceTrace(app, modules)
   registerContainerSave(app, modules)
   registerDomainCheck(app, modules)
   registerStackConnections(app, modules)

@@ -62,6 +62,13 @@ export function formatIp({ bits, value }: Ip): string {
   return normalIpv6(groups.join(':'))
 }
 
+/** The text of an address of 4 or 16 bytes. */
+export const formatIpBytes = (bytes: Uint8Array): string =>
+  formatIp({
+    bits: bytes.length === 4 ? 32 : 128,
+    value: bytes.reduce((value, byte) => (value << 8n) | BigInt(byte), 0n),
+  })
+
 /** An IP address as the kernel prints it, and an IPv4-mapped one as IPv4. Any other text is returned as it is. */
 export function canonicalIp(text: string): string {
   const ip = text.includes(':') ? parseIp(text) : null

@@ -1,6 +1,7 @@
 // The tables of `lab ls` and `lab watch`.
 
 import type { NodeJson } from '../common/api/node.js'
+import { RAFT_PATH, type RaftRow, type RaftStatusJson, raftTable } from '../common/api/raft.js'
 import { ShoalError } from '../common/errors.js'
 import { hostOf } from '../common/host-port.js'
 import { call } from './api-client.js'
@@ -13,19 +14,11 @@ import { impairmentTexts, listenText } from './values.js'
 
 const QUERY = { timeoutMs: 3000 }
 
-/** A manager's answer to GET /shoal/node/raft. Other engines only tell the role. */
-interface RaftStatus {
-  readonly Role: string
-  readonly Term?: number
-  readonly CommitIndex?: number
-  readonly LeaderAddr?: string
-}
-
-/** Null if the host is no manager, or does not answer. */
-async function raftStatus(lab: Lab, host: LabHost): Promise<RaftStatus | null> {
+/** Null if the host is no manager, or does not answer. Other engines only tell the role. */
+async function raftStatus(lab: Lab, host: LabHost): Promise<Partial<RaftStatusJson> | null> {
   if (!lab.isResponsive(host)) return null
   try {
-    return await call<RaftStatus>(host.socket, 'GET', '/shoal/node/raft', QUERY).catch(async (e: unknown) => {
+    return await call<RaftStatusJson>(host.socket, 'GET', RAFT_PATH, QUERY).catch(async (e: unknown) => {
       if (!(e instanceof ShoalError) || e.fields.status !== 404) throw e
       const { Swarm } = await call<{ Swarm: { NodeID: string } }>(host.socket, 'GET', '/info', QUERY)
       const path = `/nodes/${Swarm.NodeID}`
@@ -107,16 +100,15 @@ export async function listLines(lab: Lab): Promise<string[]> {
   ]
 }
 
-/** Each manager's own view of Raft, then the faults. */
+/** Each manager's own view of Raft, then the faults. Unlike `swarm raft`, it reaches both sides of a partition. */
 export async function raftLines(lab: Lab): Promise<string[]> {
   const { hosts } = lab.plan
   const raft = await Promise.all(hosts.map((h) => raftStatus(lab, h)))
-  const rows = hosts.flatMap((host, i) => {
+  const rows = hosts.flatMap((host, i): RaftRow[] => {
     const status = raft[i]
     if (!status && host.role !== 'manager') return []
     const leader = hosts.find((h) => hostOf(status?.LeaderAddr ?? '') === h.address)?.name
-    const cells = [status?.Role, status?.Term, status?.CommitIndex, leader].map((value) => String(value ?? '-'))
-    return [[host.name, stateOf(lab, host), ...cells]]
+    return [{ ...status, Hostname: host.name, State: stateOf(lab, host), Leader: leader }]
   })
-  return [...table([['HOST', 'STATE', 'ROLE', 'TERM', 'COMMIT', 'LEADER'], ...rows]), ...faultLines(lab)]
+  return [...table(raftTable(rows, ['LAST', 'APPLIED'])), ...faultLines(lab)]
 }

@@ -41,6 +41,7 @@ import type { ManagerIo } from './io.js'
 import type { SubnetUsage } from './ipam/usage.js'
 import type { TaskContainer } from './node-proxy/task-containers.js'
 import type { StatusSource } from './problems/contract.js'
+import type { RaftInspector } from './raft-inspector.js'
 import type { ReadView } from './store/index.js'
 
 /**
@@ -226,6 +227,7 @@ export interface Manager {
   readonly nodeProxy: NodeProxy
   readonly features: FeatureApis
   readonly monitoring: Monitoring
+  readonly raftInspector: Pick<RaftInspector, 'own' | 'all'>
   /** Starts to listen, and joins or creates the cluster. Resolves when this member may vote and a leader is known. */
   start(): Promise<void>
   /** Stops the manager. A leader transfers leadership first. */

@@ -37,13 +37,18 @@ export {
   checkConstraint,
   desiredReplicas,
   hostnameOf,
+  isTerminal,
+  isWanted,
   lookUp,
   matchesConstraints,
   NO_LEADER,
+  networksOf,
   ranUntilReplaced,
   retainedProjectFiles,
   rollbackRevision,
+  specName,
   stackOf,
+  stateOf,
   volumeJobId,
 } from './objects/index.js'
 export { isProjectService } from './objects/one-off.js'
@@ -55,6 +60,7 @@ export { diskProblems, incidentsOf, missingAddressProblem, problemKey, withoutDi
 export { listProtection, protectionContext, protectionOf } from './protection/index.js'
 export { checkCopyQuota } from './quotas/copy-check.js'
 export { quotaConstraintsOf } from './quotas/nodes.js'
+export type { InspectedManager } from './raft-inspector.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'
 export { checkPlannedTasks } from './scheduler/index.js'
 export {

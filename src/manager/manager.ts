@@ -9,6 +9,8 @@ import {
   IssueNodeCertificateRequest,
   type Node,
   Raft,
+  type RaftInspection,
+  type RaftInspectRequest,
   type RaftJoinRequest,
   type RaftJoinResponse,
   Reach,
@@ -54,6 +56,7 @@ import { LogBroker } from './logs/index.js'
 import { managerDialer } from './manager-dialer.js'
 import { MonitoringComponents } from './monitoring.js'
 import { createNodeProxy, TunnelBroker } from './node-proxy/index.js'
+import { RaftInspector } from './raft-inspector.js'
 import { RaftJoinClient } from './raft-join.js'
 import { RaftSettings } from './raft-settings.js'
 import { noDrivers, SecretProviders } from './secrets/index.js'
@@ -74,6 +77,7 @@ export const createManager = (options: ManagerOptions, modules: ManagerModules):
 /** The components that exist once this member has its Raft id. */
 interface Components {
   readonly raft: RaftNode
+  readonly raftInspector: RaftInspector
   readonly link: LeaderConnection
   readonly leadership: LeaderSupervisor
   readonly reporter: Reporter
@@ -295,6 +299,10 @@ class SwarmManager implements Manager {
     return this.#started().nodeProxy
   }
 
+  get raftInspector(): RaftInspector {
+    return this.#started().raftInspector
+  }
+
   get monitoring(): Monitoring {
     return this.#started().monitoring
   }
@@ -370,7 +378,11 @@ class SwarmManager implements Manager {
   }
 
   #register(server: ServiceRegistry): void {
-    server.addService(serviceDefinition(Raft), { ...this.#hub.handlers, Join: this.#guardedJoin() })
+    server.addService(serviceDefinition(Raft), {
+      ...this.#hub.handlers,
+      Join: this.#guardedJoin(),
+      Inspect: this.#inspectHandler(),
+    })
     const late = (
       definition: grpc.ServiceDefinition,
       pick: (p: Components) => grpc.UntypedServiceImplementation,
@@ -426,6 +438,18 @@ class SwarmManager implements Manager {
       join(call, callback)
     }
     return guarded as unknown as grpc.UntypedHandleCall
+  }
+
+  /** Unlike the calls of `#whenReady`, it does not wait for a leader. */
+  #inspectHandler(): grpc.handleUnaryCall<RaftInspectRequest, RaftInspection> {
+    return (call, callback) =>
+      void Promise.try(() => {
+        this.#authorise(peerOf(call), 'manager')
+        return this.raftInspector.own(call.request.tail)
+      }).then(
+        (inspection) => callback(null, inspection),
+        (e: unknown) => callback(toServiceError(e)),
+      )
   }
 
   #authorise(peer: Peer | null, role: 'manager' | 'any'): Peer {
@@ -597,6 +621,12 @@ class SwarmManager implements Manager {
     store.connect(monitoring.commits)
     this.#components = {
       raft,
+      raftInspector: new RaftInspector({
+        raft,
+        store,
+        clock,
+        dial: (address) => dial({ address, identity: identity() }),
+      }),
       monitoring,
       link,
       leadership,

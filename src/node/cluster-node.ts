@@ -322,8 +322,8 @@ export class ClusterNode implements ClusterBackend {
     return this.#requireManager().view()
   }
 
-  raftStatus(): ReturnType<Manager['status']> {
-    return this.#requireManager().status()
+  raftInspector(): Manager['raftInspector'] {
+    return this.#requireManager().raftInspector
   }
 
   features(): Manager['features'] {

@@ -1,4 +1,5 @@
 import type { ClusterMembers, DataPath, Network, NetworkPolicy, NetworkUpdate } from '#proto'
+import type { ProbeRequestJson, ProbeResponseJson } from '../common/api/service-trace.js'
 
 /** A block of a network's IPv4 or IPv6 addresses. There may be several of each family; those of IPv4 come first. */
 export interface IpamPool {
@@ -369,4 +370,6 @@ export interface NetworkService {
    * recreates what this node can. Returns an empty list if there is no problem.
    */
   examine(networkIds: readonly string[], repair: boolean): Promise<readonly NetworkProblem[]>
+  /** Resolves names and pings addresses from a container of this node. @throws conflict `notAttached` */
+  probeService(request: ProbeRequestJson): Promise<ProbeResponseJson>
 }

@@ -9,6 +9,7 @@ import type { EndpointRecord, NetworkRecord, NetworkService } from './contract.j
 import { divertedRoutesProblem, findDivertingInterface } from './diverted-routes.js'
 import { checkAddresses } from './doctor/check-addresses.js'
 import { Doctor, rootCauses } from './doctor/doctor.js'
+import { probeService } from './doctor/probe-service.js'
 import { NetworkSetup } from './doctor/setup-failures.js'
 import { linkAlias } from './drivers/link-alias.js'
 import { findNetwork } from './find-network.js'
@@ -248,6 +249,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
       if (!BUILT_IN_DRIVERS.includes(driver))
         await calls.requestOnce({ plugin: driver, method: 'NetworkDriver.GetCapabilities', body: {} })
     },
+    probeService: (request) => probeService(ctx, cluster.expectedNetworks([request.NetworkID])[0], request),
     async examine(ids, repair) {
       await routes.read()
       const conflicts = routes.conflicts(cluster.list().filter((n) => ids.length === 0 || ids.includes(n.id)))

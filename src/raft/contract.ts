@@ -1,7 +1,7 @@
 import type { RaftMember, RaftMembership, StoreAction } from '#proto'
 import type { Clock, Rng, ShoalError } from '../common/index.js'
 import type { Logger } from '../common/log.js'
-import type { Message, RaftId, SnapshotMeta } from './core/index.js'
+import type { ConfChangeType, Message, RaftId, SnapshotMeta } from './core/index.js'
 
 /**
  * What the state machine (the store) offers to Raft. The calls come one after another, in order, never at the same
@@ -78,6 +78,25 @@ export interface RaftNodeStatus {
   readonly isQuorumDiskFull?: true
 }
 
+/** An entry of the log, decrypted and decoded. A new leader's first entry has neither actions nor member changes. */
+export interface LogEntry {
+  readonly index: number
+  readonly term: number
+  readonly actions: readonly StoreAction[]
+  /** `nodeId` is empty for a removed member that the log no longer names. */
+  readonly memberChanges: readonly { readonly type: ConfChangeType; readonly raftId: RaftId; readonly nodeId: string }[]
+}
+
+/** The end of a member's durable log, with the entries that are not committed yet. */
+export interface LogTail {
+  /** Earlier entries were compacted. */
+  readonly firstIndex: number
+  readonly lastIndex: number
+  readonly snapshotIndex: number
+  /** Oldest first, as they were at the call. Each is decoded when it is read. */
+  readonly entries: Iterable<LogEntry>
+}
+
 /** The member of the cluster that this process is (docs/internals/raft.md). */
 export interface RaftNode {
   readonly raftId: RaftId
@@ -105,6 +124,10 @@ export interface RaftNode {
   onFailed(listener: (error: ShoalError) => void): () => void
   onStatus(listener: (status: RaftNodeStatus) => void): () => void
   status(): RaftNodeStatus
+  /** The last `count` entries of this member's log. It needs no quorum. @throws unavailable `raftStopped` */
+  tail(count: number): LogTail
+  /** On the leader: up to which index this member's log is known to equal its own. Otherwise 0. */
+  matchIndex(raftId: RaftId): number
   /** The longest delay of the event loop in the last one to two minutes. */
   longestDelayMs(): number
   /** The leader's address; null if none is known. */

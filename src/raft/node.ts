@@ -5,6 +5,7 @@ import type { Logger } from '../common/log.js'
 import type {
   DiskPressure,
   LeadershipEvent,
+  LogTail,
   PeerMessage,
   ProposalOptions,
   ProposalOutcome,
@@ -42,6 +43,7 @@ import { Proposals } from './node-proposals.js'
 import { Reads } from './node-reads.js'
 import { readPieces, Snapshots } from './node-snapshots.js'
 import { AppendWorker, afterOwnVote } from './node-storage.js'
+import { readTail } from './node-tail.js'
 import { TimerDelay } from './node-timer-delay.js'
 import {
   APPEND_MESSAGE_BYTES,
@@ -645,6 +647,15 @@ export class Member implements RaftNode {
       ...(running && this.#isLeaderDiskFull() && { isLeaderDiskFull: true }),
       ...(running && this.#diskSpace.quorumReserveUsedPercent(leader, term) > 0 && { isQuorumDiskFull: true }),
     }
+  }
+
+  tail(count: number): LogTail {
+    if (this.#state !== 'running') throw unavailable('raftStopped', 'this raft member is not running')
+    return readTail(this.#log, count)
+  }
+
+  matchIndex(raftId: RaftId): number {
+    return this.#state === 'running' ? (this.#core.status().progress.get(raftId)?.match ?? 0) : 0
   }
 
   #isLeaderDiskFull(): boolean {

@@ -299,7 +299,8 @@ run('swarm objects, once there is a swarm', (t) => {
   for (const script of [
     '@@ node ls',
     '@@ node ls --format json',
-    '@@ node inspect --pretty self',
+    // Only shoal shows the node's certificate.
+    '@@ node inspect --pretty self | sed /^Certificate:/,+3d',
     '@@ node update --label-add a=b $(@@ node ls -q) | wc -c',
     '@@ node update --availability drain nope',
     'echo hello | @@ secret create -l a=b s~ - | wc -c',

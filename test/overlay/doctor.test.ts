@@ -49,6 +49,24 @@ run('each of eleven problems is named with its cause and remedy, and a node repa
   const healthy = await Promise.all(hosts.map((h) => h.service.examine([], false)))
   t.deepEqual(healthy, [[], [], [], []])
 
+  // The probes of `service trace` see the same faults.
+  const Addresses = ['10.0.1.12', '10.0.1.13', '10.0.1.14']
+  const request = { NetworkID: OVERLAY, From: '10.0.1.11', Names: ['web'], VirtualIP: '10.0.1.100', Addresses }
+  const traced = await h1.service.probeService(request)
+  t.deepEqual(
+    { ...traced, Backends: traced.Backends.toSorted() },
+    {
+      DNS: [{ Name: 'web', Addresses: ['10.0.1.100'] }],
+      Backends: Addresses,
+      Answered: ['10.0.1.100', ...Addresses],
+      VTEPs: Object.fromEntries(Addresses.map((address, i) => [address, hosts[i + 1]!.address])),
+    },
+  )
+  const intoMesh = { NetworkID: INGRESS, From: '', Names: [], VirtualIP: '', Addresses: ['10.0.0.12', '10.0.0.13'] }
+  t.like(await h1.service.probeService(intoMesh), { Answered: ['10.0.0.12'], VTEPs: { '10.0.0.12': h2.address } })
+  await t.throwsAsync(h1.service.probeService({ ...request, From: '10.0.1.12' }), { code: 'notAttached' })
+  await t.throwsAsync(h1.service.probeService({ ...request, Addresses: [h2.address] }), { code: 'badAddress' })
+
   const own = boxes[0]!.netns
   const sandbox = `${h1.runDir}/netns/ov-${OVERLAY}`
   const underlay = `${lab.dir}/ns/underlay`
@@ -79,6 +97,8 @@ run('each of eleven problems is named with its cause and remedy, and a node repa
     /^ port 8081\/tcp is not served on this node: .* is in use on this host.*: stop what holds it/,
   )
   named(two, /^ port 8080\/tcp forwards to port 80 of task, where nothing listens: have the program listen there/)
+  const broken = await h1.service.probeService(request)
+  t.deepEqual([broken.DNS, broken.Backends, broken.Answered], [[{ Name: 'web', Addresses: null }], [], Addresses])
   await holder.stop()
   await native.netNft(own, 'delete table inet planted')
   await h1.service.applyNetworkUpdate(fullUpdate(mesh, 3, { endpoints: onMesh, services: [published(8080)] }))
@@ -99,6 +119,7 @@ run('each of eleven problems is named with its cause and remedy, and a node repa
   await drop(hosts[2].netns, 'prerouting', 'udp dport 4789')
   await native.netLink(underlay, [{ op: 'linkSet', name: 'h4', mtu: 1400 }])
   await native.netLink(h2.netns, [{ op: 'addrDel', dev: 'eth0', address: h2.address, prefix: 24 }])
+  t.deepEqual((await h1.service.probeService({ ...request, VirtualIP: '' })).Answered, ['10.0.1.14'])
   const [between, lost] = await Promise.all([found(h1), found(h2)])
   named(
     between,

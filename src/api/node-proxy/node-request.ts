@@ -16,6 +16,34 @@ export async function getFromNode<T>(m: ApiModules, nodeId: string, path: string
   throw unavailable('nodeSilent', 'the node did not answer')
 }
 
+/** A JSON request to a route of a node. */
+interface NodePost {
+  readonly nodeId: string
+  readonly path: string
+  readonly body: object
+  readonly connectTimeoutMs: number
+  readonly responseTimeoutMs: number
+}
+
+/** Returns a node's JSON response to a POST. @throws unavailable with the node's refusal, or after a timeout */
+export async function postToNode<T>(m: ApiModules, post: NodePost, signal: AbortSignal): Promise<T> {
+  const late = new AbortController()
+  const ended = AbortSignal.any([signal, late.signal])
+  const abortAfter = (ms: number) =>
+    m.clock.after(ms, () => late.abort(unavailable('nodeSilent', `the node did not answer within ${ms / 1000} s`)))
+  const connecting = abortAfter(post.connectTimeoutMs)
+  const connection = await connect(m, post.nodeId, ended)
+    .catch((caught: unknown) => Promise.reject(ended.reason ?? caught))
+    .finally(() => connecting.cancel())
+  using _timer = abortAfter(post.responseTimeoutMs)
+  const [answer] = await unlessAborted(
+    Array.fromAsync(requestJsonLines(connection, 'POST', post.path, ended, post.body)),
+    ended,
+  )
+  if (!answer) throw unavailable('nodeSilent', 'the node did not answer')
+  return answer as T
+}
+
 /** A file that is sent to a route of a node. */
 interface NodeUpload {
   readonly nodeId: string

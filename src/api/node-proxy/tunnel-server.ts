@@ -13,7 +13,7 @@ const FOR_CONTAINERS =
 const FOR_SERVICE_ACCESS = /^\/shoal\/node\/containers\/[^/?]+\/(check|ports|save|forward|run)(\?|$)/
 const FOR_EXECS = /^\/exec\/[^/?]+\/(start|resize|json)(\?|$)/
 const FOR_NODES =
-  /^\/shoal\/(node\/stats|node\/gateway-paths|node\/images|node\/volumes|node\/volumes\/remove|node\/volume-copies|node\/volume-copies\/(remove|reserve))(\?|$)/
+  /^\/shoal\/(node\/stats|node\/probe|node\/gateway-paths|node\/images|node\/volumes|node\/volumes\/remove|node\/volume-copies|node\/volume-copies\/(remove|reserve))(\?|$)/
 const FOR_VOLUME_FILES = /^\/shoal\/node\/volume-files\/[^/?]+\/(archive|files)(\?|$)/
 /**
  * The paths that managers may call on a node for deploys. `shoal deploy` fills the swarm's volumes, imports absolute

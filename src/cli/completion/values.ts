@@ -218,6 +218,7 @@ export const ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | nul
   'service scale': [SERVICES, '...'],
   'service start': [SERVICES, '...'],
   'service stop': [withTasks(SERVICES), '...'],
+  'service trace': [SERVICES],
   'service update': [SERVICES],
   'swarm join-token': [['worker', 'manager']],
   'swarm rebalance': [SERVICES, '...'],

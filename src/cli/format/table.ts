@@ -72,6 +72,13 @@ const unescaped = (s: string): string => s.replaceAll('\\t', '\t').replaceAll('\
 
 const lines = (all: readonly string[]): string => all.map((l) => `${l}\n`).join('')
 
+/** Aligns rows of cells, whose text may come from other hosts. */
+export const alignRows = (rows: readonly (readonly string[])[]): string =>
+  align(
+    rows.map((row) => row.map((cell) => printable(cell)).join('\t')),
+    { least: 0, apart: 3 },
+  )
+
 /** `docker top` pads columns to at least 20 characters, with one space between them. */
 export const alignTop = (all: readonly string[]): string => align(all, { least: 20, apart: 1 })
 

@@ -1,10 +1,12 @@
-import type { NodeJson } from '../../common/api/node.js'
+import type { InspectedNodeJson } from '../../common/api/node.js'
 import { binarySize } from '../format/units.js'
 import { capital } from '../task-rows.js'
 
+const timeText = (time: string): string => time.replace('T', ' ').replace(/Z$/, ' +0000 utc')
+
 /** The output of `node inspect --pretty`, in docker's format. */
 export function prettyNode(node: object): string {
-  const n = node as NodeJson
+  const n = node as InspectedNodeJson
   const d = n.Description
   const labels = (title: string, all: Record<string, string> | null | undefined): string[] => {
     const rows = Object.entries(all ?? {}).sort()
@@ -20,7 +22,7 @@ export function prettyNode(node: object): string {
     ...(n.Spec.Name ? [`Name:\t\t\t${n.Spec.Name}`] : []),
     ...labels('Labels:', n.Spec.Labels),
     `Hostname:              \t${d.Hostname}`,
-    `Joined at:             \t${n.CreatedAt.replace('T', ' ').replace(/Z$/, ' +0000 utc')}`,
+    `Joined at:             \t${timeText(n.CreatedAt)}`,
     'Status:',
     ` State:\t\t\t${capital(n.Status.State)}`,
     ...(n.Status.Message ? [` Message:              \t${capital(n.Status.Message)}`] : []),
@@ -33,6 +35,13 @@ export function prettyNode(node: object): string {
       ` Address:\t\t${n.ManagerStatus.Addr}`,
       ` Raft Status:\t\t${capital(n.ManagerStatus.Reachability)}`,
       ` Leader:\t\t${n.ManagerStatus.Leader ? 'Yes' : 'No'}`,
+    )
+  if (n.Certificate)
+    out.push(
+      'Certificate:',
+      ` Subject:\t\t${n.Certificate.Subject}`,
+      ` Role:\t\t\t${capital(n.Certificate.Role)}`,
+      ` Expires at:\t\t${timeText(n.Certificate.NotAfter)}`,
     )
   if (d.DataPath)
     out.push(

@@ -34,6 +34,7 @@ import { registerPurgeLogs } from './purge-logs.js'
 import { resolveReferences, resolveRemoved } from './references.js'
 import { registerRun } from './run.js'
 import { registerRuns } from './runs.js'
+import { registerTrace } from './trace.js'
 
 const COLUMNS = { ID: 'ID', Name: 'NAME', Mode: 'MODE', Replicas: 'REPLICAS', Image: 'IMAGE', Ports: 'PORTS' }
 
@@ -280,6 +281,7 @@ export function registerService(parent: Command, cli: Cli): void {
   registerServiceLogs(parent, cli)
   registerPurgeLogs(parent, cli)
   registerExplain(parent, cli)
+  registerTrace(parent, cli)
   registerServiceLifecycle(parent, cli)
   registerForward(parent, cli)
   registerRun(parent, cli)

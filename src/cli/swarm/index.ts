@@ -13,6 +13,7 @@ import { externalCa, registerCa } from './ca.js'
 import { clearTextSpec, requireDataPath } from './data-path.js'
 import { registerMaintenance } from './maintenance.js'
 import { registerOperations } from './operations.js'
+import { registerRaft } from './raft.js'
 import { registerRebalance } from './rebalance.js'
 import { registerRecover } from './recover.js'
 import { registerRegistries } from './registries.js'
@@ -304,6 +305,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
   registerBackup(parent, cli)
   registerCa(parent, cli)
   registerOperations(parent, cli)
+  registerRaft(parent, cli)
   registerRebalance(parent, cli)
   registerMaintenance(parent, cli)
   registerRecover(parent, cli)

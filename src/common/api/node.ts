@@ -17,6 +17,22 @@ export interface NodeJson extends MetaJson {
   readonly ManagerStatus?: { readonly Leader?: boolean; readonly Reachability: string; readonly Addr: string }
 }
 
+/** `GET /nodes/{id}`. */
+export interface InspectedNodeJson extends NodeJson {
+  /** Shoal's own: the last certificate that the managers have issued to the node. */
+  readonly Certificate?: NodeCertificateJson
+}
+
+export interface NodeCertificateJson {
+  readonly Subject: string
+  /** The role in the subject. It follows `Spec.Role` when the node renews the certificate. */
+  readonly Role: string
+  readonly Issuer: string
+  readonly SerialNumber: string
+  readonly NotBefore: string
+  readonly NotAfter: string
+}
+
 export interface NodeSpecJson {
   readonly Name?: string
   readonly Labels: LabelsJson

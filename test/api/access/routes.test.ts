@@ -27,6 +27,7 @@ const FOR_VIEWERS = [
     'GET',
     `/services/:id/logs /tasks/:id/logs /containers/:id/logs /containers/:id/stats /secrets /secrets/:id /configs
     /configs/:id /volumes /volumes/:name /shoal/whoami /shoal/gateway /shoal/services/:id/explain
+    /shoal/services/:id/trace
     /shoal/secrets/:id/versions /shoal/configs/:id/versions /shoal/networks/:id/usage /shoal/volumes
     /shoal/volumes/:name /shoal/backups /shoal/backups/runs /shoal/domains /shoal/domains/:name/explain
     /shoal/stacks/:name/logs /shoal/stacks/:name/revisions /shoal/stacks/:name/volumes /shoal/stacks/:name/grants

@@ -1,7 +1,10 @@
+import { X509Certificate } from 'node:crypto'
 import test from 'ava'
 import { NodeRole } from '#proto'
+import type { InspectedNodeJson } from '../../../src/common/api/node.js'
 import { formatUnlockKey } from '../../../src/manager/index.js'
 import { updateNode } from './commands.js'
+import { Checkout } from './operator/checkout.js'
 import { simulate } from './run.js'
 import { DAY_MS, ScriptedCluster } from './scripted-cluster.js'
 import type { Simulation } from './simulation.js'
@@ -76,6 +79,35 @@ test.serial('certificates are renewed before they expire', (t) =>
         t.true(sim.grpc.tls.accepts({ ca, nowMs: daemon!.process.now() + 89 * DAY_MS }, cert))
       }
     }
+  }),
+)
+
+test.serial('node inspect shows the certificate that the node has, after a rotation, a renewal and a promotion', (t) =>
+  simulate({ hosts }, async (sim) => {
+    const [shell, w1] = [new Checkout(sim, 'shop'), sim.host('w1')!]
+    const serialNumbers = new Set<string>()
+    const check = async (role: string): Promise<void> => {
+      await sim.clock.sleep(70_000)
+      const own = new X509Certificate(w1.daemon!.node.membership()!.cert)
+      const [node] = JSON.parse(await shell.succeed('node inspect w1')) as [InspectedNodeJson]
+      const { Subject, Role, SerialNumber, NotAfter } = node.Certificate!
+      t.deepEqual(
+        [Subject.split(', '), Role, SerialNumber, new Date(NotAfter)],
+        [own.subject.split('\n'), role.toLowerCase(), own.serialNumber, own.validToDate],
+      )
+      const expiry = own.validToDate.toISOString().slice(0, 19).replace('T', ' ')
+      const pretty = await shell.succeed('node inspect --pretty w1')
+      t.regex(pretty, new RegExp(`\nCertificate:\n Subject:\t+${Subject}\n Role:\t+${role}\n Expires at:\t+${expiry}`))
+      serialNumbers.add(SerialNumber)
+    }
+    await check('Worker')
+    await rotateCa(sim)
+    await check('Worker')
+    new ScriptedCluster(sim).setClocks(80 * DAY_MS)
+    await check('Worker')
+    await shell.succeed('node promote w1')
+    await check('Manager')
+    t.is(serialNumbers.size, 4)
   }),
 )
 

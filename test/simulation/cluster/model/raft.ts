@@ -15,6 +15,7 @@ import {
 import type {
   DiskPressure,
   LeadershipEvent,
+  LogTail,
   ProposalOptions,
   ProposalOutcome,
   RaftNode,
@@ -57,6 +58,8 @@ export async function* asStream(pieces: Iterable<Uint8Array>): AsyncIterable<Uin
 
 export class RaftGroup {
   readonly log: (readonly Proposal[])[] = []
+  /** The term of each entry. */
+  readonly terms: number[] = []
   readonly running = new Set<Member>()
   readonly removed: number[] = []
   /** The voters. */
@@ -175,6 +178,7 @@ export class RaftGroup {
     const { observer, network } = this.modules
     const leader = this.leader!
     const index = this.log.push(entry)
+    this.terms[index - 1] = this.term
     observer.apply(
       index,
       entry.map(({ actions }) => ({ ours: false, actions })),
@@ -370,6 +374,29 @@ export class Member implements RaftNode {
   onLeadership(listener: (event: LeadershipEvent) => void): () => void {
     listener(this.#status)
     return this.#leadership.on(listener)
+  }
+
+  /** The model's log has no uncommitted entries, and no changes of members. */
+  tail(count: number): LogTail {
+    const { log, terms } = this.group
+    const entries = log.slice(0, this.#applied).flatMap((proposals, i) => ({
+      index: i + 1,
+      term: terms[i]!,
+      actions: proposals.flatMap((proposal) => proposal.actions),
+      memberChanges: [],
+    }))
+    const snapshotIndex = this.#applied - entries.length
+    return {
+      snapshotIndex,
+      firstIndex: snapshotIndex + 1,
+      lastIndex: this.#applied,
+      entries: entries.slice(Math.max(0, entries.length - count)),
+    }
+  }
+
+  matchIndex(raftId: number): number {
+    const member = [...this.group.running].find((m) => m.raftId === raftId)
+    return member && this.#status.leading ? member.#applied : 0
   }
 
   onStatus = (listener: (status: RaftNodeStatus) => void) => this.#changed.on(listener)

@@ -6,6 +6,7 @@ import type { EndpointRecord, NetworkRecord, NetworkService } from '../../../../
 import type { Host } from '../host.js'
 import type { Process } from '../process.js'
 import { partialModel } from '../unmodelled.js'
+import { probeService } from './probes.js'
 
 const PREDEFINED = Object.entries({ bridge: 'bridge', host: 'host', none: 'null' }).map(
   ([name, driver]): NetworkRecord => ({
@@ -49,6 +50,7 @@ export function createNetworks(host: Host, process: Process): NetworkService {
           hasOutbound: behaviour.connectsToOutside ?? false,
           hasInbound: false,
         })),
+    probeService: (request) => probeService(host, process, request),
     findNetwork: (reference) => findNetwork(networks(), reference, { name: matches, id: matches }),
     async createNetwork(spec, allowsSameName) {
       await process.sleep(1)
