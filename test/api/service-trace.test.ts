@@ -23,6 +23,8 @@ const causesOf = (found: Partial<NetworkTraceJson>, virtualIp = VIP): string[] =
 test('a wrong DNS answer is a problem', (t) => {
   const answer = (Name: string, Addresses: string[] | null) => ({ DNS: [{ Name, Addresses }] })
   t.deepEqual(causesOf(answer('web', [VIP])), [])
+  t.deepEqual(causesOf({ ...answer('web', [TASK]), From: { Node: 'w1', Address: TASK } }), [], 'its own name')
+  t.is(causesOf({ ...answer('web', [TASK]), From: { Node: 'w1', Address: OTHER } }).length, 1)
   t.deepEqual(causesOf(answer('web', null)), ['DNS does not answer the query for web'])
   t.deepEqual(causesOf(answer('web', [])), [`web resolves to nothing, and not to ${VIP}`])
   t.deepEqual(causesOf(answer('web', [OTHER]), ''), [

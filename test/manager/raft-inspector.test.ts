@@ -119,7 +119,7 @@ test('a manager of the previous release has the role and term that the others kn
   t.like(managersOf(leader, old, unavailable('grpc4', 'Deadline exceeded')), [
     { State: 'up', Role: 'leader', Error: undefined },
     { State: 'up', Role: 'follower', Term: 4, Leader: 'm1', MatchIndex: 9, CommitIndex: undefined },
-    { State: 'unreachable', Role: undefined, MatchIndex: 9, Error: 'Deadline exceeded' },
+    { State: 'unreachable', Role: undefined, MatchIndex: 9, Error: 'it did not answer in time' },
   ])
   const follower = RaftInspection.create({ role: 'follower', term: 5, leader: member('m3') })
   t.like(managersOf(leader, follower, old, old).slice(2), [{ Role: 'leader', Term: 5 }, { Role: undefined }])

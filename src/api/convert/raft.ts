@@ -16,6 +16,14 @@ export const raftStatusJson = (view: RaftInspection): RaftStatusJson => ({
   LeaderAddr: view.leader?.address ?? '',
 })
 
+/** gRPC's own texts for a timeout or a refused connection describe its internals. */
+const GRPC_REASONS: Readonly<Record<string, string>> = {
+  grpc4: 'it did not answer in time',
+  grpc14: 'no connection: it may be stopped, locked or cut off',
+}
+
+const reasonOf = ({ code, message }: ShoalError): string => GRPC_REASONS[code] ?? message
+
 /** The managers, by host name. */
 export function raftManagersJson(managers: readonly InspectedManager[], hostnameOf: HostnameOf): RaftManagerJson[] {
   // A manager that is cut off may still name the leader of an earlier term.
@@ -38,7 +46,7 @@ export function raftManagersJson(managers: readonly InspectedManager[], hostname
         const leader = result.leader && { Leader: hostnameOf(result.leader.nodeId) }
         return { ...known, State: 'up', ...raftStatusJson(result), ...leader }
       }
-      if (result.kind !== 'unimplemented') return { ...known, State: 'unreachable', Error: result.message }
+      if (result.kind !== 'unimplemented') return { ...known, State: 'unreachable', Error: reasonOf(result) }
       const role = nodeId === leaderId ? 'leader' : follower?.isReachable && 'follower'
       return {
         ...known,

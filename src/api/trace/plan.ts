@@ -66,22 +66,33 @@ export function addressOf(task: Task, network: Network): string {
   return withoutPrefix(addresses.find((address) => !isV6(address)) ?? addresses[0])
 }
 
+export interface SourceOptions {
+  readonly selfId: string
+  /** Without a leader, this manager may reach no other node. */
+  readonly hasLeader: boolean
+  /** Whether the caller may see a task, and so send from its container. */
+  readonly mayUse: (task: Task) => boolean
+}
+
 /**
- * One source for each node that has any, the best first: this manager, which needs no quorum to be asked, then the nodes
- * that are ready. On a node, a client in the service's stack is best, since it sees the service's aliases.
- *
- * @param mayUse whether the caller may see a task
+ * One source for each node that has any, the best first: this manager, then the nodes that are ready. A service's only
+ * task comes after other containers, since it would probe only itself. On a node, a client in the service's stack is
+ * best, since it sees the service's aliases.
  */
 export function sourcesOf(
   view: ReadView,
   service: Service,
-  network: Network,
-  { selfId, mayUse }: { readonly selfId: string; readonly mayUse: (task: Task) => boolean },
+  { network, tasks }: NetworkPlan,
+  { selfId, hasLeader, mayUse }: SourceOptions,
 ): Source[] {
   const taskRank = (task: Task): number =>
     (isWanted(task) ? 0 : 4) + (isInStackOf(view, service, task) ? 0 : 2) + (task.serviceId === service.id ? 1 : 0)
-  const nodeRank = ({ id, status }: Node): number =>
-    id === selfId ? 0 : status?.state === NodeState.NODE_READY ? 1 : 2
+  const rank = ({ node, task }: Source): number => {
+    const isSelf = node.id === selfId
+    if (isSelf && !hasLeader) return 0
+    const isReady = isSelf || node.status?.state === NodeState.NODE_READY
+    return (isReady ? 0 : 4) + (tasks.length === 1 && task === tasks[0] ? 2 : 0) + (isSelf ? 0 : 1)
+  }
   const running = (): Task[] =>
     view
       .tasksUsingNetwork(network.id)
@@ -93,7 +104,7 @@ export function sourcesOf(
       const task = tasksByNode.get(node.id)?.reduce((best, next) => (taskRank(next) < taskRank(best) ? next : best))
       return task || network.spec?.ingress ? [{ node, task: task ?? null }] : []
     })
-    .sort((a, b) => nodeRank(a.node) - nodeRank(b.node) || hostnameOf(a.node).localeCompare(hostnameOf(b.node)))
+    .sort((a, b) => rank(a) - rank(b) || hostnameOf(a.node).localeCompare(hostnameOf(b.node)))
 }
 
 const isInStackOf = (view: ReadView, service: Service, task: Task): boolean =>

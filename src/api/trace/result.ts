@@ -93,6 +93,8 @@ export function pathProblems(service: Service, plan: NetworkPlan, trace: Network
   const name = specName(service.spec)
   const running = trace.Tasks.filter((task) => task.Probe !== 'skipped')
   const known = new Set([plan.virtualIp, ...plan.tasks.map((task) => addressOf(task, plan.network))])
+  const from = trace.From.Address
+  const isFromOwnTask = from !== undefined && known.has(from)
   const found: [cause: string, remedy: string][] = []
 
   /** Checks a list of addresses that should be those of the running tasks. */
@@ -106,6 +108,8 @@ export function pathProblems(service: Service, plan: NetworkPlan, trace: Network
   const checkName = ({ Name, Addresses, Truncated }: DnsAnswerJson): void => {
     // Several services may have one alias.
     const isShared = Name !== name && Name !== `tasks.${name}`
+    // For a project's only task, and for one whose health check uses them, the service's names are its own.
+    if (isFromOwnTask && Name !== `tasks.${name}` && Addresses?.join() === from) return
     if (!Addresses) found.push([`DNS does not answer the query for ${Name}`, DOCTOR])
     else if (plan.virtualIp === '' || Name === `tasks.${name}`)
       compare(`the DNS answer for ${Name}`, Addresses, { isComplete: !Truncated, isShared })

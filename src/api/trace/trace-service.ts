@@ -1,4 +1,4 @@
-import { EndpointMode, type Network, type Node, NodeState, type Service, type Task } from '#proto'
+import { EndpointMode, type Network, type Node, NodeState, type Service } from '#proto'
 import {
   type NetworkTraceJson,
   NODE_PROBE_PATH,
@@ -12,7 +12,7 @@ import { invalid, ShoalError, unavailable } from '../../common/index.js'
 import { hostnameOf, isWanted, lookUp, type ReadView, specName } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { postToNode } from '../node-proxy/node-request.js'
-import { overlaysOf, planNetwork, probeRequest, sourcesOf } from './plan.js'
+import { overlaysOf, planNetwork, probeRequest, type SourceOptions, sourcesOf } from './plan.js'
 import { listed, networkTrace, type Probed, pathProblems, taskProblems } from './result.js'
 
 /** How long a node may take to accept a connection, in ms. */
@@ -26,8 +26,7 @@ export interface TraceOptions {
   /** References. Empty: the best node for each network, and all networks. */
   readonly node: string
   readonly network: string
-  /** Whether the caller may see a task, and so send from its container. */
-  readonly mayUse: (task: Task) => boolean
+  readonly mayUse: SourceOptions['mayUse']
   readonly signal: AbortSignal
 }
 
@@ -35,6 +34,7 @@ interface Trace extends Pick<TraceOptions, 'mayUse' | 'signal'> {
   readonly view: ReadView
   readonly service: Service
   readonly from: Node | null
+  readonly hasLeader: boolean
 }
 
 /** Follows a service's name to its tasks. It reads this manager's replica, so it needs a quorum only to reach other nodes. */
@@ -44,9 +44,11 @@ export async function traceService(m: ApiModules, reference: string, options: Tr
   const name = specName(service.spec)
   const from = options.node === '' ? null : lookUp(view, 'node', options.node)
   const networks = selectNetworks(name, overlaysOf(view, service), options.network)
-  const results = await Promise.all(networks.map((n) => traceNetwork(m, { ...options, view, service, from }, n)))
-  const tasks = networks[0] ? planNetwork(view, service, networks[0]).tasks : []
   const hasLeader = (await m.cluster.raftInspector().own(0)).leader !== null
+  const results = await Promise.all(
+    networks.map((n) => traceNetwork(m, { ...options, view, service, from, hasLeader }, n)),
+  )
+  const tasks = networks[0] ? planNetwork(view, service, networks[0]).tasks : []
   return {
     Name: name,
     EndpointMode: service.spec?.endpoint?.mode === EndpointMode.DNSRR ? 'dnsrr' : 'vip',
@@ -91,11 +93,11 @@ function noNetworkProblem({ spec }: Service): TraceProblemJson {
 
 async function traceNetwork(
   m: ApiModules,
-  { view, service, from, mayUse, signal }: Trace,
+  { view, service, from, hasLeader, mayUse, signal }: Trace,
   network: Network,
 ): Promise<{ readonly trace: NetworkTraceJson; readonly problems: readonly TraceProblemJson[] }> {
   const plan = planNetwork(view, service, network)
-  const all = sourcesOf(view, service, network, { selfId: m.cluster.state().nodeId, mayUse })
+  const all = sourcesOf(view, service, plan, { selfId: m.cluster.state().nodeId, hasLeader, mayUse })
   const sources = all.filter(({ node }) => !from || node.id === from.id)
   const failures: TraceProblemJson[] = []
   const fail = (Cause: string, Remedy: string) => failures.push({ Network: specName(network.spec), Cause, Remedy })

@@ -1,6 +1,6 @@
 // `shoal swarm raft`. test/manager/raft-inspector.test.ts has what needs the real log.
 import test from 'ava'
-import { StoreAction } from '#proto'
+import { BackupTarget, RegistryLogin, StoreAction } from '#proto'
 import type { RaftJson } from '../../../../src/common/api/raft.js'
 import { formatUnlockKey } from '../../../../src/manager/index.js'
 import { simulate } from '../run.js'
@@ -19,6 +19,9 @@ test.serial('every manager shows all managers and any log, to admins only', (t) 
     await shell.succeed('secret create password value')
     await shell.succeed('secret rm password')
     await sim.clock.sleep(2000)
+    // The model's members update their commit index only then.
+    sim.raft.changed()
+    await sim.clock.sleep(3000)
     for (const host of ['m1', 'm2', 'm3']) {
       const text = await shell.succeed('swarm raft', { host })
       t.regex(text, /^HOST +STATE +ROLE +TERM +LAST +COMMIT +APPLIED +LEADER\nm1 +up +follower( +\d+){4} +m2\n/)
@@ -49,20 +52,23 @@ test.serial('it works on both sides of a partition, and without a quorum', (t) =
     await new ScriptedCluster(sim).elect('m1')
     for (const line of ['access enable --ssh-only', 'user create ann --role admin']) await shell.succeed(line)
     await sim.clock.sleep(2000)
-    sim.host('m5')!.disconnect()
+    /** The laptop still reaches the host. */
+    const cutOff = (name: string): (() => void) =>
+      sim.network.cut((from, to) => [from, to].includes(name) && [from, to].every((end) => sim.host(end)))
+    const heal = [cutOff('m5')]
     await sim.clock.sleep(5000)
     t.regex(await shell.succeed('swarm raft'), /\nm5 +unreachable( +-){6}\n\nm5 \(.*\): .*up to index \d+\n\nThe log/)
     t.regex(await shell.succeed('swarm raft', { host: 'm5' }), /\nm5 +up .* -\n[\s\S]*reaches 1 of 5 managers/)
     t.like(await shell.run('swarm raft --node m5'), { status: 1, stderr: 'manager m5 has not sent its log\n' })
 
-    for (const name of ['m3', 'm4']) sim.host(name)!.disconnect()
+    heal.push(cutOff('m3'), cutOff('m4'))
     await sim.host('m2')!.killDaemon(5000)
     await sim.clock.sleep(20_000)
     t.is((await shell.run('node ls')).status, 1)
     const text = await shell.succeed('swarm raft --node m2', { user: 'ann' })
     t.regex(text, /\nm1 +up .* -\nm2 +up .* -\nm3 +unreachable/)
     t.regex(text, /reaches 2 of 5 managers, and a quorum needs 3\.\n\nThe log of m2 has entries 1 to \d+\.\nINDEX/)
-    for (const host of sim.hosts) host.reconnect()
+    for (const restore of heal) restore()
   }),
 )
 
@@ -86,12 +92,17 @@ test.serial('no value of a secret, config, variable, password, token or key is s
       'swarm join-token --rotate worker',
     ])
       await shell.succeed(line)
+    const login = RegistryLogin.create({ registry: 'other.test', username: 'ann', password: 'planted-login' })
+    await sim.call(({ features }) => features.registries.login(login))
+    const target = BackupTarget.create({ id: 'main', url: '/backups' })
+    const { key: backupKey } = await sim.call(({ features }) => features.backups.addTarget(target))
     await sim.clock.sleep(5000)
 
     const { rootCa, unlockKey } = sim.view().cluster()!
-    const planted = 'compose command secret version config stored env label option webhook'.split(' ')
+    const planted = 'compose command secret version config stored env label option webhook login'.split(' ')
     const values = [
       ...planted.map((name) => `planted-${name}`),
+      backupKey,
       rootCa!.workerToken,
       rootCa!.managerToken,
       Buffer.from(rootCa!.key).toString().split('\n')[1]!,

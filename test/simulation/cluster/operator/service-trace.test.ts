@@ -75,7 +75,10 @@ test.serial('it fails without a network, a task or a container to send from', (t
       /^1 [\s\S]*stuck\.1 +pending .* skipped\n\nProblems:\n {2}not running: stuck\.1; [^\n]*\n$/,
     )
     t.regex(await trace('db'), /^0 [\s\S]*From: +db\.1 .* on w1/)
-    t.regex(await trace('db --node m1'), /^1 [\s\S]* skipped\n[\s\S]*node m1 has no running container.*use --node with w1/)
+    t.regex(
+      await trace('db --node m1'),
+      /^1 [\s\S]* skipped\n[\s\S]*node m1 has no running container.*use --node with w1/,
+    )
   }),
 )
 
@@ -83,7 +86,10 @@ test.serial('a task behind a partition fails its probe, also without a quorum', 
   simulate({ hosts }, async (sim) => {
     const { trace } = await setUp(sim, { web: '--mode global --network front' })
     sim.host('w1')!.disconnect()
-    t.regex(await trace('web'), /^1 [\s\S]*web\.m3 .* ok\nweb\.w1 .* failed\n\nProblems:\n.*no reply from web\.w1 on w1/)
+    t.regex(
+      await trace('web'),
+      /^1 [\s\S]*web\.m3 .* ok\nweb\.w1 .* failed\n\nProblems:\n.*no reply from web\.w1 on w1/,
+    )
     t.regex(await trace('web --node w1'), /^1 [\s\S]*cannot send from node w1: /)
     sim.host('w1')!.reconnect()
     await sim.clock.sleep(60_000)
@@ -107,7 +113,11 @@ test.serial("a project's service is traced by its aliases, and from no container
       await shell.succeed(line)
     await sim.clock.sleep(10_000)
     const user = { user: 'bob' }
-    t.regex(await trace('shop_web', user), /^0 [\s\S]*From: +shop_web\.1 .*\nDNS: +shop_web -> (\S+)\nDNS: +web -> \1\n/)
+    t.regex(
+      await trace('shop_web', user),
+      /^0 [\s\S]*From: +shop_web\.1 .*\nDNS: +shop_web -> (\S+)\n.*\nDNS: +web -> \1\n/,
+    )
+    t.regex(await trace('shop_web'), /^0 .*\nFrom: +other\./, 'a client comes before the only task')
     t.regex(await trace('other', user), /^1 .*does not belong to the stacks of user bob/)
     const elsewhere = sim.hosts.find((host) => !host.running().includes(sim.containers('shop_web')[0]!))!.name
     t.regex(await trace(`shop_web --node ${elsewhere}`), /^0 [\s\S]*From: +other\..*\nDNS: +shop_web .*\nDNS: +tasks\./)
