@@ -34,7 +34,8 @@ async function checkNames(
   c: LocalContainer,
   names: NameTable,
 ): Promise<NetworkProblem[]> {
-  const { name: container } = c.attachment.record
+  // A project's only task resolves its service's names to its own address.
+  const { name: container, ipv4Address: own } = c.attachment.record
   const wanted = [...names.addresses]
     .filter(([name, a]) => isQueryable(name) && a.some((x) => !x.includes(':')))
     .slice(0, NAMES_TO_CHECK)
@@ -43,7 +44,7 @@ async function checkNames(
     const cause =
       answer === null
         ? `container ${container} gets no answer from its name server ${DNS_ADDRESS}`
-        : answer.some((a) => addresses.includes(a))
+        : answer.some((a) => a === own || addresses.includes(a))
           ? null
           : `${name} resolves to ${answer.length === 0 ? 'nothing' : summarizeNames(answer)} for container ${container}, expected ${summarizeNames(addresses)}`
     if (cause) return [problem({ kind: 'name', network: n.record.name, cause, remedy: REPAIR_HINT })]
