@@ -19,7 +19,7 @@ import type { InspectedManager } from '../../src/manager/index.js'
 import { CHANGES_MAX, EntrySummarizer } from '../../src/manager/raft-entries.js'
 import { createStore } from '../../src/manager/store/index.js'
 import { until } from '../support/until.js'
-import { type LabManager, ManagerLab, setRole } from './lab.js'
+import { type LabManager, ManagerLab } from './lab.js'
 
 const createSecret = async ({ manager }: LabManager, name: string): Promise<string> => {
   const secret = SecretSpec.create({ annotations: { name, labels: {} }, data: Buffer.from('planted') })
@@ -76,20 +76,13 @@ test('an encrypted log is listed after a compaction, and after a restart without
   const alone = results.find((result) => !(result instanceof ShoalError)) as RaftInspection
   t.is(alone.leader, null)
   t.true(changesIn(alone).includes(`create secret s${count - 1}`))
-})
 
-test('the changes of members have the names of their nodes', async (t) => {
-  t.timeout(120_000)
-  const lab = await ManagerLab.create(2)
-  t.teardown(() => lab.close())
-  const [m, { identity }] = lab.managers as [LabManager, LabManager]
-  await setRole(m, identity.nodeId, 0)
-  await until('it is removed', async () => m.manager.status().members.length === 1)
+  await m.manager.stop()
+  await lab.restart(m, { unlockKey, force: true })
+  const member = `manager ${other.identity.nodeId}`
   t.deepEqual(
-    changesIn(await m.manager.raftInspector.own(1000)).filter((change) =>
-      change.endsWith(`manager ${identity.nodeId}`),
-    ),
-    ['add-learner', 'add-voter', 'remove'].map((action) => `${action} manager ${identity.nodeId}`),
+    changesIn(await m.manager.raftInspector.own(1000)).filter((change) => change.endsWith(member)),
+    ['add-learner', 'add-voter', 'remove'].map((action) => `${action} ${member}`),
   )
 })
 
