@@ -39,12 +39,17 @@ export {
   countVoters,
   desiredReplicas,
   hostnameOf,
+  isTerminal,
+  isWanted,
   lookUp,
   matchesConstraints,
   NO_LEADER,
+  networksOf,
   ranUntilReplaced,
   rollbackRevision,
+  specName,
   stackOf,
+  stateOf,
   volumeJobId,
 } from './objects/index.js'
 export { isProjectService } from './objects/one-off.js'
@@ -57,6 +62,7 @@ export { retainedProjectFiles } from './project-policy/index.js'
 export { listProtection, protectionContext, protectionOf } from './protection/index.js'
 export { checkCopyQuota } from './quotas/copy-check.js'
 export { quotaConstraintsOf } from './quotas/nodes.js'
+export type { InspectedManager } from './raft-inspector.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'
 export { checkPlannedTasks } from './scheduler/index.js'
 export {
