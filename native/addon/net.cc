@@ -20,6 +20,7 @@ void RegisterNet(Napi::Env env, Napi::Object exports) {
   add("netNeighbours", NetNeighbours);
   add("netNftSend", NetNftSend);
   add("netNftGet", NetNftGet);
+  add("netGeneric", NetGeneric);
   add("netBatch", NetBatch);
   add("netAddressVersion", NetAddressVersion);
   add("netNftWatch", NetNftWatch);

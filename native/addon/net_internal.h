@@ -16,6 +16,7 @@ Napi::Value NetRoutes(const Napi::CallbackInfo& info);
 Napi::Value NetNeighbours(const Napi::CallbackInfo& info);
 Napi::Value NetNftSend(const Napi::CallbackInfo& info);
 Napi::Value NetNftGet(const Napi::CallbackInfo& info);
+Napi::Value NetGeneric(const Napi::CallbackInfo& info);
 Napi::Value NetBatch(const Napi::CallbackInfo& info);
 Napi::Value NetAddressVersion(const Napi::CallbackInfo& info);
 Napi::Value NetNftWatch(const Napi::CallbackInfo& info);

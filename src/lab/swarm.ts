@@ -128,7 +128,7 @@ async function initSwarm(plan: LabPlan, hosts: readonly LabHost[], print: Print)
   const first = hosts.find((h) => h.role === 'manager')
   if (!first) return null
   const Spec = { CAConfig: { NodeCertExpiry: CERT_EXPIRY_NS } }
-  const body = { ...addresses(first), Spec, DataPath: plan.dataPath, DataPathMTU: plan.dataPathMtu }
+  const body = { ...addresses(first), Spec, DataPath: plan.dataPath ?? 'vxlan', DataPathMTU: plan.dataPathMtu }
   await call(first.socket, 'POST', '/swarm/init', { body })
   if ((plan.dataPath === 'wireguard' || plan.dataPathMtu) && !(await swarmInfo(first)).DataPath)
     throw unimplemented(

@@ -130,7 +130,12 @@ export interface ManagerOptions {
   readonly tickMs: number
 }
 
+/** One end of the tunnel that a host tests before it joins. */
+type TunnelEnd = Pick<import('#proto').AddJoiningPeerResponse, 'publicKey' | 'dataPathAddress'>
+
 export interface ManagerModules {
+  /** Lets a joining host complete a WireGuard handshake with this one, and returns this end. Without it, joins test nothing. */
+  readonly addJoiningPeer?: (peer: TunnelEnd) => Promise<TunnelEnd>
   readonly clock: Clock
   readonly rng: Rng
   readonly logger: Logger
@@ -295,7 +300,16 @@ export interface CaClient {
     /** The managers check these against the cluster's data path. */
     readonly hasWireGuard?: boolean
     readonly isBehindNat?: boolean
+    /**
+     * Called before the request if the cluster has the WireGuard data path. If it rejects, the cluster gets no node.
+     * `addPeer` gives the manager this end of the tunnel.
+     */
+    readonly checkTunnel?: (
+      addPeer: (own: TunnelEnd) => Promise<import('#proto').AddJoiningPeerResponse>,
+    ) => Promise<void>
   }): Promise<NodeIdentity>
+  /** Removes the node that `join` has created, if it has never registered. */
+  cancelJoin(options: { readonly remote: string; readonly identity: NodeIdentity }): Promise<void>
   /** Renews the certificate. The answer has the role that the cluster wants now. */
   renew(options: {
     readonly remotes: readonly string[]

@@ -40,7 +40,7 @@ import type {
   NodeIdentity,
   NodeProxy,
 } from './contract.js'
-import { controlHandlers, ForwardingControl, LeaderControl, userControlHandlers } from './control/index.js'
+import { controlHandlers, ForwardingControl, LeaderControl, NodeControl, userControlHandlers } from './control/index.js'
 import { Dispatcher, Reporter } from './dispatcher/index.js'
 import { ADMISSIONS, type FeatureApis, MANAGER_FEATURES, RunningFeatures } from './features.js'
 import { SegmentStore } from './history/index.js'
@@ -623,7 +623,12 @@ class SwarmManager implements Manager {
           localLogs: (request, nodes, signal) => broker.local(request, nodes, signal),
         }),
         userControl: userControlHandlers(shared, local),
-        ca: caHandlers({ store, link, authority, clock: this.modules.clock, authorise: check }),
+        ca: caHandlers({
+          ...{ store, link, authority, clock: this.modules.clock, authorise: check },
+          catchUp: () => raft.readBarrier(this.#shutdown.signal),
+          addJoiningPeer: this.modules.addJoiningPeer,
+          cancelJoin: (nodeId) => new NodeControl(store, clock, raft, ADMISSIONS).cancelJoin(nodeId, raft),
+        }),
         dispatcher: dispatcher.handlers(),
         tunnels: tunnels.handlers(),
         images: images.handlers(),

@@ -4,11 +4,12 @@ import { createServer, isIP, isIPv4 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { SwarmMoveRequest } from '../api/index.js'
 import { hostOf, isUnspecified, joinHostPort, parseHostPort, splitHostPort } from '../common/host-port.js'
-import { invalid } from '../common/index.js'
+import { invalid, type ShoalError, unavailable } from '../common/index.js'
 import { canonicalIp, isV6, parseIp } from '../common/ip.js'
 import { isContainerInterface, MANAGER_PORT, preferIpv4 } from '../common/rules/advertise-address.js'
 import { isDataPathAddress } from '../common/rules/data-path.js'
 import type { NodeState } from './node-state-store.js'
+import { sourceAddressTo } from './route-address.js'
 
 /** IFA_F_TEMPORARY, IFA_F_DADFAILED and IFA_F_DEPRECATED of linux/if_addr.h. */
 const UNSTABLE_FLAGS = 0x01 | 0x08 | 0x20
@@ -103,6 +104,46 @@ export function chooseAddresses(given: NodeAddresses, defaultAdvertiseAddr: stri
   const advertiseAddress = resolveAdvertiseAddress(given.advertiseAddress, listenAddress, defaultAdvertiseAddr)
   const dataPathAddress = resolveDataPathAddress(given.dataPathAddress, advertiseAddress)
   return { listenAddress, advertiseAddress, dataPathAddress }
+}
+
+/** The same for a join. If nothing names the address to advertise, it is the one that leads to a manager. */
+export async function chooseJoinAddresses(
+  given: NodeAddresses,
+  defaultAdvertiseAddr: string,
+  managers: readonly string[],
+  sourceOf = sourceAddressTo,
+): Promise<NodeAddresses> {
+  const listensEverywhere = isUnspecified(hostOf(resolveListenAddress(given.listenAddress)))
+  if (given.advertiseAddress || defaultAdvertiseAddr || !listensEverywhere)
+    return chooseAddresses(given, defaultAdvertiseAddr)
+  let noRoute: Error | undefined
+  for (const manager of managers) {
+    const remote = splitHostPort(manager, MANAGER_PORT, 'manager')
+    const source = await sourceOf(remote).then(advertisable, ({ code }: NodeJS.ErrnoException) => {
+      noRoute ??= unavailable(
+        'noManagerThere',
+        `no manager answers at ${joinHostPort(remote)} (${code}): take the address from docker swarm join-token on a manager, and see that this host has a route to it`,
+      )
+      return ''
+    })
+    if (source !== '') return chooseAddresses(given, source)
+  }
+  // The manager is behind a forwarded port on this host, or behind a proxy.
+  try {
+    return chooseAddresses(given, '')
+  } catch (e) {
+    throw (e as ShoalError).code === 'severalAddresses' ? (noRoute ?? e) : e
+  }
+}
+
+/** The source address of a route, or a stable one of its interface; "" if other hosts cannot use it. */
+function advertisable(source: string): string {
+  if (!isV6(source)) return source.startsWith('127.') ? '' : source
+  if (isStableIpv6(source)) return source
+  const ofInterface = Object.values(networkInterfaces()).find((all) => all?.some((a) => a.address === source)) ?? []
+  // Temporary addresses are made from the prefix of a stable one, so that has the same routes.
+  const prefixOf = (address: string): bigint => parseIp(address)!.value >> 64n
+  return ofInterface.find((a) => isStableIpv6(a.address) && prefixOf(a.address) === prefixOf(source))?.address ?? ''
 }
 
 /** What the node's listeners bind. Clients send 0.0.0.0 by default, so it includes IPv6 if the node advertises that. */

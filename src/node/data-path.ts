@@ -1,14 +1,35 @@
 // The data path of a swarm that this node creates, continues or restores.
 import { DataPath, DataPathMode } from '#proto'
 import { conflict } from '../common/index.js'
-import { DATA_PATH_MODES, DEFAULT_PATH_MTU, INSTALL_WIREGUARD } from '../common/rules/data-path.js'
+import {
+  DATA_PATH_MODES,
+  defaultDataPathFor,
+  defaultWireGuardMtu,
+  INSTALL_WIREGUARD,
+} from '../common/rules/data-path.js'
 import type { NetworkService } from '../overlay/index.js'
 
-/** The data path of a new swarm. Null for the default, which nodes of all versions support. */
-export function newDataPath(requested: Partial<DataPath> = {}): DataPath | null {
-  const { mode, mtu } = DataPath.create(requested)
-  if (mode === DataPathMode.DATA_PATH_WIREGUARD) return { mode, mtu: mtu || DEFAULT_PATH_MTU }
-  return mtu === 0 ? null : { mode, mtu }
+/**
+ * The data path of a new swarm whose first node has this data path address. Null for VXLAN without an MTU.
+ * @throws conflict `noWireGuard`
+ */
+export async function newDataPath(
+  requested: Partial<DataPath>,
+  address: string,
+  networks: Pick<NetworkService, 'hasWireGuard' | 'linkMtu'>,
+): Promise<DataPath | null> {
+  const { mtu = 0 } = requested
+  const name = requested.mode === undefined ? defaultDataPathFor([address]) : DATA_PATH_MODES[requested.mode]
+  if (name !== 'wireguard') return mtu === 0 ? null : { mode: DataPathMode.DATA_PATH_VXLAN, mtu }
+  if (requested.mode === undefined && !(await networks.hasWireGuard()))
+    throw conflict(
+      'noWireGuard',
+      `${address} is a public address, and this host has no WireGuard to encrypt the traffic between containers: ${INSTALL_WIREGUARD}. To accept clear text instead, run "shoal swarm init --data-path vxlan"`,
+    )
+  const mode = DataPathMode.DATA_PATH_WIREGUARD
+  const path = { mode, mtu: mtu || defaultWireGuardMtu([await networks.linkMtu(address)]) }
+  await checkHost(path, networks)
+  return path
 }
 
 /** @throws conflict `noWireGuard` if this host cannot be a node of a swarm with that data path */

@@ -1,6 +1,6 @@
 import type { SwarmInitRequest, SwarmJoinRequest } from '../api/index.js'
 import { withDefaultPort } from '../common/host-port.js'
-import { type Clock, invalid, isOutOfSpace, newObjectId, type ShoalError, unavailable } from '../common/index.js'
+import { type Clock, invalid, isOutOfSpace, newObjectId, ShoalError, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import {
   type CaClient,
@@ -10,9 +10,9 @@ import {
   type NodeIdentity,
 } from '../manager/index.js'
 import type { NetworkService } from '../overlay/index.js'
-import { chooseAddresses, type NodeAddresses } from './addresses.js'
+import { chooseAddresses, chooseJoinAddresses, type NodeAddresses } from './addresses.js'
 import type { CertificateRenewer } from './certificate-renewer.js'
-import { checkHost, newDataPath } from './data-path.js'
+import { newDataPath } from './data-path.js'
 import { requireLogSpace } from './disk-space.js'
 import type { ManagerSupervisor } from './manager-supervisor.js'
 import type { SwarmMembership } from './membership.js'
@@ -32,7 +32,7 @@ export interface SwarmJoinModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly ca: CaClient
-  readonly networks: Pick<NetworkService, 'hostRoutes' | 'hasWireGuard'>
+  readonly networks: Pick<NetworkService, 'hostRoutes' | 'hasWireGuard' | 'linkMtu' | 'checkHandshake'>
   readonly node: SwarmMembership
   readonly supervisor: ManagerSupervisor
   readonly certificate: CertificateRenewer
@@ -53,8 +53,7 @@ export class SwarmJoin {
     const addresses = this.addresses(request)
     if (request.dataPathPort < 1024 || request.dataPathPort > 49151)
       throw invalid('badPort', `data path port ${request.dataPathPort} is not between 1024 and 49151`)
-    const dataPath = newDataPath(request.dataPath)
-    await checkHost(dataPath, this.deps.networks)
+    const dataPath = await newDataPath(request.dataPath ?? {}, addresses.dataPathAddress, this.deps.networks)
     const hostRoutes = await this.deps.networks.hostRoutes()
     const init = {
       defaultAddressPool:
@@ -87,12 +86,30 @@ export class SwarmJoin {
     if (node.status !== 'inactive' && certificate.isOutsideValidity) return this.#rejoin(request)
     if (node.status !== 'inactive') throw unavailable('inSwarm', IN_SWARM)
     await this.deps.runner.cleanUp()
-    const addresses = this.addresses(request)
+    const addresses = await chooseJoinAddresses(request, this.options.defaultAdvertiseAddr, request.remoteAddresses)
     const key = await this.deps.node.store.joiningKey()
-    const { identity, remote } = await this.#requestCertificate(request, { key })
+    const { identity, remote } = await this.#requestCertificate(request, { key }, addresses)
     const remoteManagers = [{ nodeId: '', address: remote }]
     const state = { ...addresses, isBehindNat: request.isBehindNat, remoteManagers, autolock: false }
-    await this.enter(state, identity, identity.role === 'manager' ? { kind: 'join', remotes: [remote] } : null)
+    try {
+      await this.enter(state, identity, identity.role === 'manager' ? { kind: 'join', remotes: [remote] } : null)
+    } catch (e) {
+      throw node.status === 'inactive' && !node.isStopping ? await this.#cancelJoin(remote, identity, e) : e
+    }
+  }
+
+  /** Removes the node that a failed join has left in the cluster. Returns the error for the user. */
+  async #cancelJoin(remote: string, identity: NodeIdentity, cause: unknown): Promise<unknown> {
+    const { nodeId, role } = identity
+    try {
+      await this.deps.ca.cancelJoin({ remote, identity })
+      return cause
+    } catch (error) {
+      this.deps.logger.warn('failed to remove the node of a failed join', { nodeId, error: String(error) })
+      const { kind, code, message, fields } = ShoalError.from(cause)
+      const remedy = `The swarm still lists this ${role}: join again, or run "shoal node rm --force ${nodeId}" on a manager`
+      return new ShoalError(kind, code, `${message}. ${remedy}`, fields, { cause })
+    }
   }
 
   /**
@@ -112,17 +129,25 @@ export class SwarmJoin {
     if (node.status === 'active') await runner.waitUntilReady()
   }
 
-  /** `previous`: the identity under which the node wants to be admitted again. */
+  /** `previous`: the identity under which the node wants to be admitted again. A new node tests its tunnel from `addresses`. */
   async #requestCertificate(
     { remoteAddresses, token, availability, isBehindNat }: SwarmJoinRequest,
     as: { readonly previous: NodeIdentity } | { readonly key: string },
+    addresses?: NodeAddresses,
   ): Promise<{ identity: NodeIdentity; remote: string }> {
-    const hasWireGuard = await this.deps.networks.hasWireGuard()
+    const { networks, ca } = this.deps
+    const hasWireGuard = await networks.hasWireGuard()
+    const checkTunnel: Parameters<CaClient['join']>[0]['checkTunnel'] = async (addPeer) => {
+      // The leader refuses a host without WireGuard.
+      if (!addresses || !hasWireGuard) return
+      const dataPathAddress = isBehindNat ? '' : addresses.dataPathAddress
+      await networks.checkHandshake((publicKey) => addPeer({ publicKey, dataPathAddress }))
+    }
     let failure: unknown = null
     for (const address of remoteAddresses) {
       const remote = withDefaultPort(address, 2377)
       try {
-        const identity = await this.deps.ca.join({ remote, token, availability, hasWireGuard, isBehindNat, ...as })
+        const identity = await ca.join({ remote, token, availability, hasWireGuard, isBehindNat, checkTunnel, ...as })
         return { identity, remote }
       } catch (e) {
         failure = e

@@ -3,6 +3,7 @@ import { type Clock, isOutOfSpace, type Rng, ShoalError } from '../common/index.
 import type { Logger } from '../common/log.js'
 import { removeTree } from '../common/remove-tree.js'
 import type { Manager, ManagerModules, ManagerOptions } from '../manager/index.js'
+import type { NetworkService } from '../overlay/index.js'
 import { forgetRaftState } from '../raft/index.js'
 import { bindAddress } from './addresses.js'
 import { type ClusterEvent, watchClusterEvents } from './cluster-events.js'
@@ -26,6 +27,7 @@ export interface ManagerSupervisorModules {
   readonly publish: (event: ClusterEvent) => void
   readonly createManager: (options: ManagerOptions, modules: ManagerModules) => Manager
   readonly secretDriver: NonNullable<ManagerModules['secretDriver']>
+  readonly networks: Pick<NetworkService, 'addJoiningPeer'>
   readonly node: SwarmMembership
 }
 
@@ -111,6 +113,7 @@ export class ManagerSupervisor {
       { ...this.options, identity: node.identity!, listenAddress, advertiseAddress, bootstrap, unlockKey },
       {
         ...{ clock, rng, secretDriver, logger: logger.child({ component: 'manager' }) },
+        addJoiningPeer: (peer) => this.deps.networks.addJoiningPeer(peer),
         sealNodeKey: (secret) => node.store.sealWith(secret),
         onDemoted: (listener) => {
           this.#onDemoted = listener

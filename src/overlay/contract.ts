@@ -327,8 +327,16 @@ export interface NetworkService {
    * node cannot encrypt.
    */
   dataPathKeys(): Promise<string[]>
-  /** Whether this host has `wg`, and the kernel's WireGuard or wireguard-go. */
+  /** Whether this host has the kernel's WireGuard or wireguard-go. */
   hasWireGuard(): Promise<boolean>
+  /**
+   * Before a join: tests the WireGuard tunnel to a manager. @throws conflict `noHandshake`, which names the port
+   */
+  checkHandshake(exchangeKeys: KeyExchange): Promise<void>
+  /** The manager's side of that test. Returns this node's end of the tunnel. */
+  addJoiningPeer(peer: JoiningPeer): Promise<JoiningPeer>
+  /** The MTU of the interface that has this address, or that a router maps it to. */
+  linkMtu(address: string): Promise<number>
   /** The cluster's data path, also while no manager answers. Null for the default, and outside a cluster. */
   dataPath(): DataPath | null
   /** Whether overlay networks use the eBPF fast path, and if not, why: one line for `shoal info`. */
@@ -370,3 +378,13 @@ export interface NetworkService {
    */
   examine(networkIds: readonly string[], repair: boolean): Promise<readonly NetworkProblem[]>
 }
+
+/** One end of the tunnel that a host tests before it joins. */
+export interface JoiningPeer {
+  readonly publicKey: string
+  /** Empty behind NAT. */
+  readonly dataPathAddress: string
+}
+
+/** Gives a manager this host's public key, and returns the manager's end of the tunnel. */
+export type KeyExchange = (publicKey: string) => Promise<JoiningPeer & { readonly dataPathPort: number }>

@@ -175,6 +175,14 @@ export interface TrackedConnection {
   readonly port: number
 }
 
+/** A command of a family of generic netlink. */
+export interface GenericCommand {
+  readonly family: string
+  readonly version: number
+  readonly command: number
+  readonly isDump: boolean
+}
+
 /** A socket that is to be opened. */
 export interface SocketRequest {
   /** The protocol. ICMP is only for echo requests. */
@@ -231,6 +239,11 @@ export interface NetNative {
     attributes: Uint8Array,
     isDump: boolean,
   ): Promise<Buffer>
+  /**
+   * Sends a request of generic netlink in the daemon's namespace, and returns the messages of a dump. Fails with ENOENT if
+   * the kernel lacks the family.
+   */
+  netGeneric(command: GenericCommand, attributes: Uint8Array): Promise<Buffer>
   /**
    * Sends netfilter messages that are one transaction in each namespace. The result for each is "" for success, or the
    * name of the error.

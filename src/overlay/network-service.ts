@@ -32,6 +32,7 @@ import { pingAll } from './probes/ping-all.js'
 import { Sandboxes } from './sandboxes.js'
 import { FastPath, whyNoFastPath } from './swarm/fast-path.js'
 import { isTempVxlan, OverlaySandbox } from './swarm/overlay-sandbox.js'
+import { linkMtuOf } from './swarm/underlay.js'
 
 const BUILT_IN_DRIVERS = ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay']
 
@@ -229,6 +230,12 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     fastPathStatus: () => ctx.fastPath.status,
     dataPathKeys: () => cluster.tunnels.publicKeys(),
     hasWireGuard: () => cluster.tunnels.isSupported(),
+    checkHandshake: (exchangeKeys) => cluster.tunnels.checkHandshake(exchangeKeys),
+    async addJoiningPeer(peer) {
+      const publicKey = await cluster.tunnels.addJoiningPeer(peer)
+      return { publicKey, dataPathAddress: cluster.membership.self?.dataPathAddress ?? '' }
+    },
+    linkMtu: (address) => linkMtuOf(ctx.native, address),
     dataPath: () => cluster.dataPath,
     async hostRoutes() {
       const found = await routes.read()

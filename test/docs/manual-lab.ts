@@ -112,7 +112,8 @@ export class ManualLab {
     const netns = host === 'client' ? this.lab.plan.switchNetns : this.lab.host(host).netns
     const address = `unix://${host === 'client' ? '/nonexistent' : this.lab.host(host).socket}`
     const whole = command.replace(/(SWM[A-Z]+-1-)\.\.\./g, (all, kind: string) => this.#printed.get(kind) ?? all)
-    const script = `sudo() { "$@"; }\nexec 2>&1\n${whole}`
+    // The addresses of the pages count as public, and wireguard-go would slow down all their traffic.
+    const script = `sudo() { "$@"; }\nexec 2>&1\n${whole.replace(`swarm init --advertise-addr ${SUBNET}.11`, '$& --data-path vxlan')}`
     const path = `${resolve(dirname(SHOALD))}:${process.env.PATH}`
     return new Promise((done, reject) => {
       const p = spawn('nsenter', [`--net=/run/netns/${netns}`, 'sh', '-ec', script], {

@@ -19,7 +19,7 @@ sites:
   home: { nat: true }
 `
 
-for (const program of ['wg', 'wireguard-go']) requireProgram(program)
+requireProgram('wireguard-go')
 const command = new LabCommand('stunnel', '10.97.25')
 try {
   writeFileSync(join(command.dir, 'lab.yaml'), FILE)

@@ -1,7 +1,7 @@
 // npm run soak -- data-path: the WireGuard data path through restarts, failures and a restore, with a manager behind a
 // mapped address and two workers behind one NAT. SHOAL_OLD names the daemon of a version without it.
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { processesIn } from '../../src/lab/kernel.js'
 import { SHOALD } from '../support/programs.js'
@@ -29,10 +29,10 @@ async function joinSpare(): Promise<string> {
   return lab.refusal('spare', 'swarm', 'join', '--token', token, `${ADDRESS}:2377`)
 }
 
-/** A daemon for which `wg` is not installed. */
+/** A daemon for which wireguard-go is not installed. */
 function engineWithoutWireGuard(): string {
   const file = join(lab.dir, 'shoald')
-  const hide = `for wg in /usr/bin/wg /usr/local/bin/wg; do [ ! -e $wg ] || mount --bind /dev/null $wg; done`
+  const hide = `mount --bind /dev/null $(command -v wireguard-go)`
   const script = `#!/bin/sh\nexec unshare --mount --propagation slave sh -ec '${hide}; exec "$0" "$@"' ${SHOALD} "$@"\n`
   writeFileSync(file, script, { mode: 0o755 })
   return file
@@ -108,8 +108,9 @@ async function soak(): Promise<void> {
   })
   await step('a host without WireGuard can neither join, create nor restore such a swarm', async () => {
     await lab.shoal('m1', 'swarm', 'backup', 'swarm.backup')
+    if (existsSync('/sys/module/wireguard')) return console.log('skipped: this kernel has WireGuard')
     await lab.ok('add', 'spare', '--role', 'none', '--engine', engineWithoutWireGuard())
-    const remedy = /WireGuard.*: run "apt install wireguard-tools"/
+    const remedy = /WireGuard.*run "apt install wireguard-go"/
     assert.match(await joinSpare(), remedy)
     assert.match(await lab.refusal('spare', 'swarm', 'init', '--data-path', 'wireguard'), remedy)
     assert.match(await lab.refusal('spare', 'swarm', 'restore', 'swarm.backup'), remedy)

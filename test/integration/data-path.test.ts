@@ -1,6 +1,8 @@
 // A swarm with the WireGuard data path, with one worker behind NAT and one behind a mapped address. Restarts, backups
 // and failures are in data-path.soak.ts.
 import test from 'ava'
+import { netnsPath } from '../../src/lab/kernel.js'
+import { loadNetNative } from '../../src/overlay/native.js'
 import { requireProgram } from '../support/skip.js'
 import { type Capture, DataPathLab, PAYLOAD } from './data-path-lab.js'
 import { until } from './support.js'
@@ -129,11 +131,37 @@ test.serial('a host that leaves has no tunnels left, and cannot join as a manage
   )
 })
 
-test.serial('without the option, the same capture has the payload, and a public address gets a warning', async (t) => {
+test.serial('a join through a closed WireGuard port fails, names the port, and leaves nothing', async (t) => {
+  const token = await lab.shoal('m1', 'swarm', 'join-token', '-q', 'manager')
+  const nodes = (): Promise<string> => lab.shoal('m1', 'node', 'ls', '--quiet')
+  const before = await nodes()
+  const rules = 'type filter hook prerouting priority -500;\nudp dport 4790 drop'
+  await loadNetNative().netNft(netnsPath(lab.host('m1').netns), `table inet blocked {\nchain c {\n${rules}\n}\n}`)
+  t.regex(
+    await lab.refusal('cloud', 'swarm', 'join', '--advertise-addr', '10.97.14.12', '--token', token, MANAGER),
+    /no WireGuard handshake with the manager at 10.97.14.11, .* Open 4790\/udp between all hosts/,
+  )
+  t.is(await nodes(), before)
+  t.is(await lab.shoal('cloud', 'info', '-f', '{{.Swarm.LocalNodeState}}'), 'inactive')
+  t.notRegex(await lab.on('cloud', 'ip', '-br', 'link'), /wg/)
+})
+
+test.serial('a public address gets WireGuard; on a private one, the same capture has the payload', async (t) => {
   await lab.shoal('m1', 'swarm', 'leave', '--force')
-  const warned = await lab.tryShoal('pc', 'swarm', 'init', '--advertise-addr', '203.0.113.11')
-  t.regex(warned.stderr, /^WARNING: 203.0.113.11 is a public address, .* --data-path wireguard`\n$/)
-  t.is((await lab.tryShoal('m1', 'swarm', 'init', '--advertise-addr', '10.97.14.11')).stderr, '')
+  const init = (host: string, ...flags: string[]): Promise<string> => lab.shoal(host, 'swarm', 'init', ...flags)
+  t.regex(
+    await init(
+      'pc',
+      '--advertise-addr',
+      '192.168.1.13',
+      '--data-path-addr',
+      '203.0.113.11',
+      '--data-path-port',
+      '5000',
+    ),
+    /is encrypted with WireGuard. Open 5001\/udp between all hosts, instead of 5000\/udp.$/,
+  )
+  t.notRegex(await init('m1', '--advertise-addr', '10.97.14.11', '--data-path-addr', '10.97.14.11'), /WireGuard/)
   const token = await lab.shoal('m1', 'swarm', 'join-token', '-q', 'worker')
   t.regex(
     await lab.refusal('cloud', 'swarm', 'join', '--behind-nat', '--token', token, MANAGER),

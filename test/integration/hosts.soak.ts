@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { Machine, make } from '../vm/machine.js'
+import { Machine } from '../vm/machine.js'
 import { tryManual } from '../vm/manual.js'
 import { Results, rows } from '../vm/results.js'
 
@@ -86,7 +86,7 @@ async function one(name: keyof typeof MACHINES, deb: string): Promise<void> {
 async function pair(deb: string): Promise<void> {
   const results = new Results(PAIR)
   const checks = picked(PAIR_CHECKS)
-  const files = [deb, ...(checks.includes('networks') ? [await make('package.sh', 'wireguard-tools')] : [])]
+  const files = [deb]
   const first = await Machine.boot({ ...MACHINES['debian-12-6.1'], files, cpus: 1, isCaptured: true })
   try {
     const second = await Machine.boot({ ...MACHINES['debian-13-6.12'], files, cpus: 1, beside: first })

@@ -35,7 +35,7 @@ const untilProblems = (pattern: RegExp): Promise<boolean> =>
 
 test.before(async (t) => {
   t.timeout(400_000)
-  for (const program of ['docker', 'wg', 'wireguard-go', 'nft', 'ip6tables', 'curl']) requireProgram(program)
+  for (const program of ['docker', 'wireguard-go', 'nft', 'ip6tables', 'curl']) requireProgram(program)
   if (existsSync(labDir(NAME))) await Lab.open(NAME, clock).down()
   const options = { name: NAME, subnet: '10.84.6', managers: 1, workers: 1, engine: SHOALD, engineFlags: [] }
   lab = failOnCrash(await Lab.up({ ...options, ipv6Only: true }, clock, () => {}))

@@ -249,7 +249,7 @@ step('one command rebuilds a lost swarm on a bare host, and the context forgets 
   await succeeds(t, 'backup run')
   for (const { host } of [m1, m3]) await ok(host, 'swarm', 'leave', '--force')
   await m3.exec(`rm /usr/local/bin/shoal /usr/local/bin/shoald
-    for name in restic wg mkfs.btrfs; do ! file=$(command -v $name) || mount --bind /dev/null $file; done`)
+    for name in restic mkfs.btrfs; do ! file=$(command -v $name) || mount --bind /dev/null $file; done`)
   m3.program('apt-get', 'echo "$@" >>/run/apt.log')
 
   const rebuild = 'backup rebuild --key-file main.key'
@@ -257,7 +257,7 @@ step('one command rebuilds a lost swarm on a bare host, and the context forgets 
   await fails(t, `${rebuild} ${target} ${M2}`, /:2222: is in a swarm already.*\nNo host was changed/)
   await fails(t, `${rebuild} --read-only --name shop ${target} third`, /^context "shop" exists, for ssh:\/\/admin@/)
   await fails(t, `${rebuild} --name shop ${target}/other third`, /^third: .*there are no backups at .*\n.*again/m)
-  t.regex(await m3.exec('cat /run/apt.log'), /install -y .*restic btrfs-progs wireguard-tools$/m)
+  t.regex(await m3.exec('cat /run/apt.log'), /install -y .*restic btrfs-progs( wireguard-go)?$/m)
 
   t.regex((await succeeds(t, `${rebuild} --name shop ${target} third`)).stdout, /is now its only manager/)
   const [context] = JSON.parse((await succeeds(t, 'context inspect')).stdout)

@@ -14,6 +14,7 @@ import {
   UpdateRequest,
 } from '#proto'
 import { callUnary, dialGrpc } from '../../src/common/grpc/index.js'
+import { conflict } from '../../src/common/index.js'
 import { FEATURES } from '../../src/common/rules/features.js'
 import { newSigningRequest } from '../../src/manager/ca/index.js'
 import type { NodeIdentity } from '../../src/manager/index.js'
@@ -22,7 +23,7 @@ import { directAddressOf } from '../../src/manager/objects/index.js'
 import { generateKey } from '../../src/overlay/encryption/wireguard-keys.js'
 import { until } from '../support/until.js'
 import { ControlLab } from './control/lab.js'
-import { codeOf, EMPTY_SPEC, FakeAgent, isReady, list, ManagerLab } from './lab.js'
+import { codeOf, EMPTY_SPEC, FakeAgent, isReady, list, MANAGER_TUNNEL, ManagerLab } from './lab.js'
 
 const WIREGUARD = { mode: DataPathMode.DATA_PATH_WIREGUARD, mtu: 1400 }
 let lab: ManagerLab
@@ -50,7 +51,7 @@ const memberSeenBy = (agent: FakeAgent, other: FakeAgent): Promise<ClusterMember
 test.serial(
   'a host without WireGuard, an older version and a manager behind NAT are refused, and leave no node',
   async (t) => {
-    await t.throwsAsync(join({ hasWireGuard: false }), { message: /no WireGuard: run "apt install wireguard-tools"/ })
+    await t.throwsAsync(join({ hasWireGuard: false }), { message: /no WireGuard: .*"apt install wireguard-go"/ })
     t.is(await codeOf(join({ isBehindNat: true }, 'manager')), 'managerBehindNat')
     const { address, identity } = lab.managers[0]!
     const client = dialGrpc({ address, identity: null, ca: identity.ca })
@@ -63,6 +64,44 @@ test.serial(
     t.is((await list(lab.managers[0]!, ObjectKind.KIND_NODE)).length, 1)
   },
 )
+
+test.serial('a host tests its tunnel before it gets a node, and only with a token and a key', async (t) => {
+  const manager = lab.managers[0]!
+  const { workerToken, managerToken } = (await lab.cluster()).rootCa!
+  const own = { publicKey: generateKey().public, dataPathAddress: '192.0.2.2' }
+  const joinWith = (token: string, end = own): Promise<NodeIdentity> =>
+    lab.ca.join({
+      ...{ remote: manager.address, token, availability: 0, hasWireGuard: true },
+      async checkTunnel(addPeer) {
+        t.like(await addPeer(end), { ...MANAGER_TUNNEL, dataPathPort: 4789 })
+        throw conflict('noHandshake', 'no handshake')
+      },
+    })
+  for (const token of [workerToken, managerToken]) t.is(await codeOf(joinWith(token)), 'noHandshake')
+  t.is(await codeOf(joinWith(workerToken.replace(/.$/, (last) => (last === '0' ? '1' : '0')))), 'wrongToken')
+  t.is(await codeOf(joinWith(workerToken, { ...own, publicKey: 'short' })), 'badKey')
+  t.deepEqual(lab.joiningPeers, [own, own])
+  t.is((await list(manager, ObjectKind.KIND_NODE)).length, 1)
+})
+
+test.serial('a join into a swarm without WireGuard tests no tunnel, and can be cancelled on a follower', async (t) => {
+  const plain = await ManagerLab.create(2)
+  t.teardown(() => plain.close())
+  const remote = plain.managers[1]!.address
+  const token = (await plain.cluster()).rootCa!.managerToken
+  const identity = await plain.ca.join({ remote, token, availability: 0, checkTunnel: async () => t.fail() })
+  await plain.ca.cancelJoin({ remote, identity })
+  t.is((await list(plain.managers[0]!, ObjectKind.KIND_NODE)).length, 2)
+  t.is(await codeOf(plain.ca.renew({ remotes: [plain.managers[0]!.address], identity })), 'nodeRemoved')
+})
+
+test.serial('a node that has registered cannot cancel its join', async (t) => {
+  const identity = await join({})
+  const remote = lab.managers[0]!.address
+  lab.agents.push(new FakeAgent(identity, remote, { features: [...FEATURES] }))
+  await isReady(lab.managers[0]!, identity.nodeId)
+  t.is(await codeOf(lab.ca.cancelJoin({ remote, identity })), 'hasJoined')
+})
 
 test.serial('a member that was downgraded gets no session, and so no peers', async (t) => {
   const agent = await connect({ features: FEATURES.slice(0, FEATURES.indexOf('safe-defaults')) })
@@ -84,7 +123,7 @@ test.serial('a node behind NAT is known as such, is not dialed, and cannot be pr
   await t.throwsAsync(control.update(promotion), { message: /node pc is behind NAT and cannot be a manager/ })
 })
 
-test.serial('keys that another node has, or that wg would refuse, are not distributed', async (t) => {
+test.serial('keys that another node has, or that are malformed, are not distributed', async (t) => {
   const keys = newKeys()
   const owner = await connect({ dataPathKeys: keys })
   await memberSeenBy(owner, owner)

@@ -69,10 +69,15 @@ export interface LabManager {
   readonly dir: string
 }
 
+/** The end of the tunnel that each manager gives a joining host. */
+export const MANAGER_TUNNEL = { publicKey: 'manager', dataPathAddress: '192.0.2.1' }
+
 /** Managers of one cluster in this process, each behind its own port on loopback. */
 export class ManagerLab {
   readonly managers: LabManager[] = []
   readonly ca = createCaClient({ clock: systemClock })
+  /** What the managers were asked to add to their tunnels. */
+  readonly joiningPeers: object[] = []
   readonly agents: FakeAgent[] = []
   /** With what each node's key is to be sealed, by node id; null: not at all. */
   readonly seals = new Map<string, Uint8Array | null>()
@@ -157,6 +162,10 @@ export class ManagerLab {
         clock: systemClock,
         rng: systemRng,
         logger: logger.child({ node: identity.nodeId.slice(0, 4) }),
+        addJoiningPeer: async (peer) => {
+          this.joiningPeers.push(peer)
+          return MANAGER_TUNNEL
+        },
         sealNodeKey: async (secret) => void this.seals.set(identity.nodeId, secret),
       },
     )

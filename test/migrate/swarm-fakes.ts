@@ -521,6 +521,8 @@ export class FakeWorld {
       case '/swarm/join':
         if (isMember) throw new Refusal(503, 'This node is already part of a swarm')
         if (body.Spec) {
+          // On a public address, the default would be WireGuard, whose port the migration has not tested.
+          if (body.DataPath !== 'vxlan') throw new Refusal(409, 'the data path is not that of Docker')
           swarm.cluster = { Spec: body.Spec }
           for (const all of [swarm.nodes, swarm.services, swarm.tasks, swarm.secrets, swarm.configs, swarm.networks])
             all.length = 0

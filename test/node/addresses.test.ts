@@ -1,5 +1,6 @@
 import test from 'ava'
-import { bindAddress, chooseAddresses, withNewAddresses } from '../../src/node/addresses.js'
+import { bindAddress, chooseAddresses, chooseJoinAddresses, withNewAddresses } from '../../src/node/addresses.js'
+import { sourceAddressTo } from '../../src/node/route-address.js'
 
 const before = {
   listenAddress: '0.0.0.0:2377',
@@ -67,4 +68,37 @@ test('an IPv6 data path address has no port, and is one that other hosts can rea
 test('a data path address that was stored as typed follows the advertised one', (t) => {
   const stored = { ...before, advertiseAddress: '[FD00::05]:2377', dataPathAddress: 'FD00::05' }
   t.is(withNewAddresses(stored, { ...nothing, advertiseAddress: 'fd00::6' }).dataPathAddress, 'fd00::6')
+})
+
+/** The routes of a host with two interfaces. */
+async function sourceOf({ host }: { host: string }): Promise<string> {
+  if (!host.startsWith('10.')) throw Object.assign(new Error('no route'), { code: 'ENETUNREACH' })
+  return host.replace(/\d+$/, '5')
+}
+
+test('a join takes the address that leads to the first manager with a route', async (t) => {
+  t.deepEqual(await chooseJoinAddresses(nothing, '', ['192.0.2.1', '10.0.1.1:99', '10.0.2.1'], sourceOf), {
+    listenAddress: '0.0.0.0:2377',
+    advertiseAddress: '10.0.1.5:2377',
+    dataPathAddress: '10.0.1.5',
+  })
+  const chosen = await chooseJoinAddresses({ ...nothing, listenAddress: '0.0.0.0:99' }, '', ['10.0.2.1'], sourceOf)
+  t.is(chosen.advertiseAddress, '10.0.2.5:99')
+})
+
+test("--advertise-addr, the daemon's setting and a listen address come before the route", async (t) => {
+  const advertised = async (given: object, setting = ''): Promise<string> =>
+    (await chooseJoinAddresses({ ...nothing, ...given }, setting, ['10.0.1.1'], sourceOf)).advertiseAddress
+  t.is(await advertised({ advertiseAddress: '10.0.9.1' }), '10.0.9.1:2377')
+  t.is(await advertised({}, '10.0.9.2'), '10.0.9.2:2377')
+  t.is(await advertised({ listenAddress: '10.0.9.3' }), '10.0.9.3:2377')
+})
+
+test('the kernel says which address leads to a host, and a loopback address is not advertised', async (t) => {
+  t.is(await sourceAddressTo({ host: '127.0.0.9', port: 2377 }), '127.0.0.1')
+  const outcome = (chosen: () => unknown): Promise<unknown> => Promise.try(chosen).catch(({ code }) => code)
+  t.deepEqual(
+    await outcome(() => chooseJoinAddresses(nothing, '', ['127.0.0.9'])),
+    await outcome(() => chooseAddresses(nothing, '')),
+  )
 })

@@ -21,8 +21,7 @@ import { type Host, Lab, labFor, whyNoLab } from './support/lab.js'
 const reason = await whyNoLab()
 if (reason) console.log(`skipped: ${reason}`)
 const run = reason ? test.serial.skip : test.serial
-const noTunnels =
-  !reason && (await programPath('wg')) && (await programPath('wireguard-go')) ? '' : 'wg and wireguard-go'
+const noTunnels = !reason && (await programPath('wireguard-go')) ? '' : 'wireguard-go'
 if (noTunnels) console.log(`skipped: encrypted networks: ${noTunnels} not installed`)
 const runWithTunnels = noTunnels ? test.serial.skip : run
 

@@ -45,10 +45,10 @@ test('the device that has the VXLAN id is named for as long as it exists', async
 })
 
 test('any other failure is reported with its age, until it is ten minutes old', async (t) => {
-  const { clock, setup, causes } = node(invalid('noTool', 'wg is not installed'))
+  const { clock, setup, causes } = node(invalid('noTool', 'nft is not installed'))
   await t.throwsAsync(setup.applyUpdate(NetworkUpdate.create({ networkId: network.id, network })))
   await clock.advance(20_000)
-  t.deepEqual(await causes(), ['cannot be set up (last attempt 20 seconds ago): wg is not installed'])
+  t.deepEqual(await causes(), ['cannot be set up (last attempt 20 seconds ago): nft is not installed'])
   await clock.advance(600_000)
   t.deepEqual(await causes(), [])
 })

@@ -67,7 +67,6 @@ const NOT_PURE = [
   'engine/mounts/volume-symlinks',
   'integration/operations/generator',
   'lab/snapshots',
-  'overlay/encryption/wireguard-tools',
   'runner/import-graph',
   'worker/maintenance/systemd-host',
 ]

@@ -40,7 +40,7 @@ images) # in place of Docker Hub, which these machines do not reach
   fi
   sees 'hello$' sudo shoal run --rm alpine echo hello ;;
 init)
-  sees 'Swarm initialized: current node .* is now a manager' shoal swarm init --advertise-addr 192.0.2.11 ;;
+  sees 'Swarm initialized: current node .* is now a manager' shoal swarm init --advertise-addr 192.0.2.11 --data-path vxlan ;;
 token)
   shoal swarm join-token --quiet manager ;;
 join)

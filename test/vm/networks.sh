@@ -16,8 +16,6 @@ case $part in
 networks)
   docker network create -d overlay --attachable open >/dev/null && docker network create -d overlay --attachable --opt encrypted secret >/dev/null ;;
 start)
-  dpkg -i ./package-wireguard-tools.deb >/dev/null && systemctl restart shoald || exit 1
-  eventually 120 docker version >/dev/null 2>&1
   docker network create -d ipvlan --subnet 10.94.1.0/24 -o parent=eth0 ipvlan >/dev/null; web ipvlan "10.94.1.${own}0"
   docker network create -d macvlan --subnet 10.94.2.0/24 -o parent=eth0.100 macvlan >/dev/null; web macvlan "10.94.2.${own}0"
   # In L3 mode each host routes to the other's containers

@@ -26,7 +26,7 @@ async function replaceHosts({ laptop, machines, network, traffic }: ReadmeContex
   await laptop.run('shoal backup run')
   for (const machine of machines.splice(0)) await machine.close()
   await bootHost(HOST, network, laptop, machines)
-  await machines[0]!.ok('for name in shoal haproxy restic mkfs.btrfs wg; do ! command -v $name || exit 1; done')
+  await machines[0]!.ok('for name in shoal haproxy restic mkfs.btrfs; do ! command -v $name || exit 1; done')
   await laptop.run(`ssh-keygen -R ${HOST.publicAddress}; cp ~/.docker/shoal/backup-keys/main.key .`)
 }
 

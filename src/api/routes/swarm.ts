@@ -4,7 +4,6 @@ import { AnySpec, type Cluster, NodeAvailability, ObjectKind } from '#proto'
 import type { DataPathJson } from '../../common/api/node.js'
 import { invalid, unavailable } from '../../common/index.js'
 import { someOf } from '../../common/list-of.js'
-import { isPublicAddress } from '../../common/rules/data-path.js'
 import { LOG_RETENTION_SECONDS } from '../../common/rules/log-retention.js'
 import { warnOfForeignAddress } from '../address-warning.js'
 import { object, type ShapeOf } from '../body.js'
@@ -115,11 +114,6 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
       if (availability !== NodeAvailability.ACTIVE) await applyAvailability(control(), id, availability)
       if (b.DataPathPort || b.DefaultAddrPool?.length) warnInHeader(reply, FIXED_SETTINGS_WARNING)
     } else if (b.ForceNewCluster) warnInHeader(reply, 'this node was not part of a swarm, so the new swarm is empty')
-    const { dataPathAddress = '' } = m.cluster.state()
-    if (!b.DataPath && !isRecovery && isPublicAddress(dataPathAddress)) {
-      m.logger.warn('overlay traffic is not encrypted, and the data path address is public', { dataPathAddress })
-      warnInHeader(reply, clearTextWarning(dataPathAddress))
-    }
     await warnOfForeignAddress(m, reply)
     // Fastify sends strings as they are, but the response has to be a JSON string.
     return reply.type('application/json').send(JSON.stringify(id))
@@ -211,10 +205,6 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
 
 const FIXED_SETTINGS_WARNING =
   'the swarm keeps its data path port and its default address pools: --force-new-cluster cannot change them'
-
-const clearTextWarning = (address: string): string =>
-  `${address} is a public address, and traffic between containers on different nodes is not encrypted. To encrypt it, ` +
-  'run `shoal swarm leave --force`, then `shoal swarm init --data-path wireguard`'
 
 /** How many volumes a warning names. */
 const HOMES_SHOWN_MAX = 10

@@ -150,7 +150,7 @@ async function init(
     body: {
       ListenAddr: '0.0.0.0:2377',
       AdvertiseAddr: advertiseArgument(plan, name),
-      // If the plan does not know the address, the daemon gets no default, so that it warns of a public one.
+      // If the plan does not know the address, the daemon chooses the data path by it.
       DataPath: plan.addresses.size > 0 || plan.dataPath === 'wireguard' ? plan.dataPath : requested,
       DataPathMTU: plan.mtu,
       Spec: clearTextSpec(requested),
@@ -160,8 +160,6 @@ async function init(
     throw new Error(
       'its daemon does not support --data-path and --data-path-mtu: upgrade it, and let it leave the swarm',
     )
-  // The daemon's remedy for unencrypted traffic is that for a single host.
-  const remedy = ' on each host, then this command with `'
-  if (warning !== null) cli.err(`WARNING: ${warning.replace(', then `shoal swarm init ', remedy)}\n`)
+  if (warning !== null) cli.err(`WARNING: ${warning}\n`)
   return body
 }

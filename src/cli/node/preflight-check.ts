@@ -59,7 +59,7 @@ export async function preflightCheck(
         shell: remote,
         isManager: o.role === 'manager',
         given: o.given.get(remote.name),
-        lacksWireGuard: state.missing.includes('wireguard-tools') && !(o.installsDependencies && state.hasApt),
+        lacksWireGuard: state.missing.includes('wireguard-go') && !(o.installsDependencies && state.hasApt),
       }),
     )
   const isTested = o.networkCheck !== false && joining.length > 0

@@ -63,7 +63,7 @@ export function registerRebuild(parent: Command, cli: Cli): void {
     .option('--at <time>', AT_HELP)
     .option('--credentials-file <file>', 'file with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY')
     .option('--data-path-addr <address>', 'address or interface of container traffic', '')
-    .option('--dependencies', 'install HAProxy, restic, btrfs-progs and wireguard-tools on the host (default true)')
+    .option('--dependencies', 'install HAProxy, restic and btrfs-progs on the host (default true)')
     .option('--key-file <file>', 'file with the key of the target ("-" for standard input); required')
     .option('--listen-addr <address>', 'address to listen on', DEFAULT_LISTEN_ADDRESS)
     .option('--name <context>', "name of the host's context (default: swarm; with --read-only: rehearsal)")

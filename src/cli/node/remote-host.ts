@@ -3,6 +3,7 @@ import { createReadStream, existsSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { HAS_WIREGUARD_COMMAND } from '../../common/rules/data-path.js'
 import { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { dockerAcceptsSocketPath } from '../context/swarm.js'
@@ -31,7 +32,7 @@ export interface HostState {
   readonly hasDocker: boolean
   /** The package that has to be installed; null if Shoal is installed. */
   readonly packageFile: string | null
-  /** Those of `DEPENDENCIES` that the host lacks. */
+  /** Those of `DEPENDENCIES` that the host lacks. A kernel with WireGuard needs no wireguard-go. */
   readonly missing: readonly string[]
   /** Null if Shoal is not installed. */
   readonly swarm: SwarmInfo | null
@@ -43,7 +44,7 @@ const DEPENDENCIES = {
   haproxy: 'haproxy',
   restic: 'restic',
   'btrfs-progs': 'mkfs.btrfs',
-  'wireguard-tools': 'wg',
+  'wireguard-go': 'wireguard-go',
 }
 /** By `uname -m`, as the names of packages have them. */
 const ARCHITECTURES: Readonly<Record<string, { deb: string; tar: string }>> = {
@@ -69,6 +70,7 @@ echo; echo "hostname=$(uname -n)"; echo "machine=$(uname -m)"; echo "uid=$(id -u
 ${Object.entries(DEPENDENCIES)
   .map(([name, program]) => `! has ${name} ${program} || echo ${name}=yes`)
   .join('\n')}
+! ${HAS_WIREGUARD_COMMAND} || echo wireguard-go=yes
 has shoal shoald || exit 0
 swarm=$($as_root shoal info --format '{{json .Swarm}}') ||
   { echo "shoald does not answer: run systemctl start shoald there, and see journalctl -u shoald" >&2; exit 1; }
@@ -199,7 +201,7 @@ export class RemoteHost {
   }
 
   async installDependencies({ missing, hasApt }: HostState, dataPath: string | undefined): Promise<void> {
-    const names = missing.filter((name) => name !== 'wireguard-tools' || dataPath === 'wireguard')
+    const names = missing.filter((name) => name !== 'wireguard-go' || dataPath === 'wireguard')
     if (!hasApt) {
       // Other distributions have other programs for their CA certificates.
       const list = names.filter((name) => name !== 'ca-certificates').join(', ')

@@ -1,7 +1,7 @@
 import { joinHostPort } from '../../common/host-port.js'
 import type { Int64 } from '../../common/int64.js'
 import { CLUSTER_NAME_LABEL } from '../../common/rules/cluster-name.js'
-import { parseDataPathMtu, parseDataPathName } from '../../common/rules/data-path.js'
+import { parseDataPathMtu, parseDataPathName, wireGuardPort } from '../../common/rules/data-path.js'
 import { parseLogRetention } from '../../common/rules/log-retention.js'
 import { parseSize } from '../../common/size.js'
 import { type Cli, type Command, collect, collectList, Exit, unsigned } from '../command.js'
@@ -23,6 +23,7 @@ interface SwarmJson {
   Spec: Record<string, Record<string, unknown>>
   JoinTokens: { Worker: string; Manager: string }
   DataPath?: string
+  DataPathPort: number
 }
 
 interface Info {
@@ -146,9 +147,16 @@ export function registerSwarm(parent: Command, cli: Cli): void {
   specFlags(parent.command('init').description('Initialize a swarm'))
     .option('--advertise-addr <address>', 'advertised address or interface', '')
     .option('--availability <state>', 'availability: active, pause or drain', 'active')
-    .option('--data-path <mode>', 'container traffic between nodes: vxlan (default), or wireguard to encrypt it')
+    .option(
+      '--data-path <mode>',
+      'container traffic between nodes: vxlan for clear text, or wireguard (default if the address is public)',
+    )
     .option('--data-path-addr <address>', 'address or interface of container traffic', '')
-    .option('--data-path-mtu <bytes>', 'MTU of the path between nodes (default with wireguard: 1500)', unsigned)
+    .option(
+      '--data-path-mtu <bytes>',
+      'MTU of the path between nodes (default: that of the interface, with wireguard at most 1500)',
+      unsigned,
+    )
     .option('--data-path-port <port>', 'UDP port of container traffic', unsigned, 0)
     .option('--default-addr-pool <cidr>', 'pool for overlay networks (repeatable)', collectList)
     .option('--default-addr-pool-mask-length <bits>', 'subnet mask length of the default address pool', unsigned, 24)
@@ -175,13 +183,17 @@ export function registerSwarm(parent: Command, cli: Cli): void {
           Spec: { ...mergeSpec({}, f), ...clearTextSpec(mode) },
         },
       })
-      const { JoinTokens, DataPath } = await api.get<SwarmJson>('/swarm')
+      const { JoinTokens, DataPath, DataPathPort } = await api.get<SwarmJson>('/swarm')
       if ((mode === 'wireguard' || mtu) && !DataPath)
         throw ignoredBy(mode === 'wireguard' ? '--data-path' : '--data-path-mtu')
       if (warning !== null) cli.err(`WARNING: ${warning}\n`)
       cli.out(`Swarm initialized: current node (${id}) is now a manager.\n\n`)
       cli.out(await joinCommand(cli, 'worker', JoinTokens.Worker))
       cli.out("To add a manager to this swarm, run 'shoal swarm join-token manager' and follow the instructions.\n\n")
+      if (DataPath === 'wireguard')
+        cli.out(
+          `Container traffic between nodes is encrypted with WireGuard. Open ${wireGuardPort(DataPathPort)}/udp between all hosts, instead of ${DataPathPort}/udp.\n\n`,
+        )
       if (f.autolock === true) await showKey(cli)
     })
 

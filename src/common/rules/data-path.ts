@@ -14,11 +14,20 @@ export const allowsClearText = (labels: Readonly<Record<string, unknown>> | unde
   labels?.[CLEAR_TEXT_LABEL] === 'true'
 
 /** The remedy for a host without WireGuard. */
-export const INSTALL_WIREGUARD =
-  'run "apt install wireguard-tools", and "apt install wireguard-go" if the kernel has no WireGuard'
+export const INSTALL_WIREGUARD = 'use a kernel with WireGuard, or run "apt install wireguard-go"'
 
-/** The path MTU of a swarm with the WireGuard data path, unless the operator gives another. */
+/** A shell command that succeeds on a host with WireGuard. It changes and prints nothing. */
+export const HAS_WIREGUARD_COMMAND =
+  '(PATH=$PATH:/usr/sbin:/sbin; [ -d /sys/module/wireguard ] || modprobe -n wireguard || command -v wireguard-go) >/dev/null 2>&1'
+
+/** The UDP port of the WireGuard data path. */
+export const wireGuardPort = (dataPathPort: number): number => dataPathPort + 1
+
+/** The largest path MTU of a swarm with the WireGuard data path, unless the operator gives another. */
 export const DEFAULT_PATH_MTU = 1500
+
+/** The path MTU of a new swarm with the WireGuard data path, whose hosts' interfaces have these MTUs. */
+export const defaultWireGuardMtu = (linkMtus: readonly number[]): number => Math.min(DEFAULT_PATH_MTU, ...linkMtus)
 
 /** The packet size that every IPv4 host accepts (RFC 791), and the largest that IPv4 has. */
 const MTU_MIN = 576
@@ -58,6 +67,10 @@ export function isPublicAddress(address: string): boolean {
   const ip = parseIp(address)
   return ip !== null && !NOT_PUBLIC.some((block) => contains(parseCidr(block)!, ip))
 }
+
+/** The data path of a new swarm with these data path addresses, unless the operator chooses one. */
+export const defaultDataPathFor = (addresses: readonly string[]): DataPathName =>
+  addresses.some(isPublicAddress) ? 'wireguard' : 'vxlan'
 
 /** Unspecified, multicast and reserved addresses. Of IPv6 also ::1, and link-local ones, which need an interface. */
 const UNUSABLE = ['0.0.0.0/8', '224.0.0.0/3', '::/64', 'fe80::/10', 'ff00::/8'].map((block) => parseCidr(block)!)

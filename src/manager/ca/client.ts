@@ -64,9 +64,9 @@ export function createCaClient(modules: { readonly clock: Clock; readonly dial?:
       return readIdentity(await issueVerified(root, leaf, { config, external }))
     },
 
-    join: async ({ remote, token, availability, previous, key: own, hasWireGuard, isBehindNat }) => {
+    join: async ({ remote, token, availability, previous, key: own, hasWireGuard, isBehindNat, checkTunnel }) => {
       const { digest } = parseJoinToken(token)
-      const { root, manager } = await fetchRoot(dial, remote)
+      const { root, manager, acceptsJoiningPeers } = await fetchRoot(dial, remote)
       const got = rootDigest(root)
       if (got !== digest)
         throw invalid('rootMismatch', `remote CA does not match fingerprint. Expected: ${digest} Got: ${got}`, {
@@ -76,6 +76,10 @@ export function createCaClient(modules: { readonly clock: Clock; readonly dial?:
       // From here on the server has to show a manager's certificate of that root.
       const client = dial({ address: remote, identity: null, ca: root })
       try {
+        if (acceptsJoiningPeers)
+          await checkTunnel?.((end) =>
+            callUnary(client, CA.AddJoiningPeer, { ...end, token }, { deadlineMs: CALL_DEADLINE_MS }),
+          )
         const proof = previous && proofOf(csr, previous)
         const request = IssueNodeCertificateRequest.create({
           csr,
@@ -91,6 +95,15 @@ export function createCaClient(modules: { readonly clock: Clock; readonly dial?:
         return accept(answer, key)
       } catch (e) {
         throw withClockSkew(e, manager)
+      } finally {
+        client.close()
+      }
+    },
+
+    cancelJoin: async ({ remote, identity }) => {
+      const client = dial({ address: remote, identity })
+      try {
+        await callUnary(client, CA.CancelJoin, Empty.create(), { deadlineMs: CALL_DEADLINE_MS })
       } finally {
         client.close()
       }
@@ -155,6 +168,7 @@ export function createCaClient(modules: { readonly clock: Clock; readonly dial?:
 
 interface RootResponse {
   readonly root: string
+  readonly acceptsJoiningPeers: boolean
   /** Null if the manager's version is too old to report its time. */
   readonly manager: ManagerTime | null
 }
@@ -163,9 +177,11 @@ interface RootResponse {
 async function requestRoot(dial: DialGrpc, address: string, deadlineMs: number): Promise<RootResponse> {
   const client = dial({ address, identity: null })
   try {
-    const { cert, now } = await callUnary(client, CA.GetRootCertificate, Empty.create(), { deadlineMs })
+    const { cert, now, acceptsJoiningPeers } = await callUnary(client, CA.GetRootCertificate, Empty.create(), {
+      deadlineMs,
+    })
     const root = Buffer.from(cert).toString()
-    return { root, manager: now && { address, nowMs: millisOf(now.seconds, now.nanos), root } }
+    return { root, acceptsJoiningPeers, manager: now && { address, nowMs: millisOf(now.seconds, now.nanos), root } }
   } finally {
     client.close()
   }

@@ -1,16 +1,21 @@
-import { Metadata, type UntypedServiceImplementation } from '@grpc/grpc-js'
+import { Metadata, type ServerUnaryCall, type UntypedServiceImplementation } from '@grpc/grpc-js'
 import {
+  type AddJoiningPeerRequest,
+  AddJoiningPeerResponse,
   CA,
-  type Empty,
+  Empty,
   GetRootCertificateResponse,
   GetUnlockKeyResponse,
-  type IssueNodeCertificateRequest,
+  type Method,
 } from '#proto'
 import { callUnary, type Peer, peerOf, unary } from '../../common/grpc/index.js'
-import { type Clock, unavailable } from '../../common/index.js'
+import { type Clock, invalid, unavailable } from '../../common/index.js'
+import { isDataPathAddress } from '../../common/rules/data-path.js'
+import type { ManagerModules } from '../contract.js'
 import type { LeaderConnection } from '../leader/index.js'
+import { isWireGuardKey, usesWireGuard } from '../objects/index.js'
 import type { Store } from '../store/index.js'
-import { type CertificateAuthority, timestamp } from './server.js'
+import { type CertificateAuthority, roleOfToken, timestamp } from './server.js'
 
 /** The header in which a forwarding manager passes the original caller to the leader: JSON of a Peer, or `null`. */
 const CALLER = 'shoal-caller'
@@ -22,35 +27,66 @@ export interface CaHandlers {
   readonly authority: CertificateAuthority
   readonly clock: Clock
   readonly authorise: (peer: Peer | null, role: 'manager' | 'any') => Peer
+  /** Resolves when this manager's store has everything that is committed. */
+  readonly catchUp: () => Promise<void>
+  readonly addJoiningPeer: ManagerModules['addJoiningPeer']
+  /** Runs on the leader. */
+  readonly cancelJoin: (nodeId: string) => Promise<void>
 }
 
 /** The CA's gRPC handlers. On any manager they accept callers without a certificate; the leader decides. */
-export function caHandlers({ store, link, authority, clock, authorise }: CaHandlers): UntypedServiceImplementation {
+export function caHandlers(modules: CaHandlers): UntypedServiceImplementation {
+  const { store, link, authority, clock, authorise, addJoiningPeer } = modules
   const cluster = () => {
     const found = store.view().cluster()
     if (!found?.rootCa) throw unavailable('noCluster', 'this manager has not received the cluster yet; try again')
     return found
   }
-  return {
-    GetRootCertificate: unary<Empty, GetRootCertificateResponse>(async () =>
-      GetRootCertificateResponse.create({ cert: cluster().rootCa!.cert, now: timestamp(clock.now()) }),
-    ),
-    IssueNodeCertificate: unary(async (request: IssueNodeCertificateRequest, call) => {
+  /** A handler that runs on the leader, with the original caller. */
+  const onLeader = <Q, S>(method: Method<Q, S>, run: (request: Q, caller: Peer | null) => Promise<S>) =>
+    unary(async (request: Q, call: ServerUnaryCall<Q, S>): Promise<S> => {
       const peer = peerOf(call)
       const forwarded = call.metadata.get(CALLER)[0]
       if (typeof forwarded === 'string') {
         authorise(peer, 'manager')
         if (!link.leading) throw unavailable('notLeader', 'this manager is not the leader')
-        return authority.issue(request, JSON.parse(forwarded) as Peer | null)
+        return run(request, JSON.parse(forwarded) as Peer | null)
       }
       return link.call(
-        () => authority.issue(request, peer),
+        () => run(request, peer),
         (client) => {
           const metadata = new Metadata()
           metadata.set(CALLER, JSON.stringify(peer))
-          return callUnary(client, CA.IssueNodeCertificate, request, { deadlineMs: CALL_DEADLINE_MS, metadata })
+          return callUnary(client, method, request, { deadlineMs: CALL_DEADLINE_MS, metadata })
         },
       )
+    })
+  return {
+    GetRootCertificate: unary<Empty, GetRootCertificateResponse>(async () =>
+      GetRootCertificateResponse.create({
+        cert: cluster().rootCa!.cert,
+        now: timestamp(clock.now()),
+        acceptsJoiningPeers: addJoiningPeer !== undefined && usesWireGuard(cluster()),
+      }),
+    ),
+    IssueNodeCertificate: onLeader(CA.IssueNodeCertificate, (request, caller) => authority.issue(request, caller)),
+    AddJoiningPeer: unary<AddJoiningPeerRequest, AddJoiningPeerResponse>(async (request) => {
+      const { token, publicKey, dataPathAddress } = request
+      // The token may just have been rotated.
+      await modules.catchUp()
+      roleOfToken(cluster(), token)
+      if (!addJoiningPeer || !usesWireGuard(cluster()))
+        throw invalid('noTunnels', 'this swarm does not have the WireGuard data path')
+      if (!isWireGuardKey(publicKey)) throw invalid('badKey', 'the WireGuard key of the joining host is malformed')
+      const own = await addJoiningPeer({
+        publicKey,
+        dataPathAddress: isDataPathAddress(dataPathAddress) ? dataPathAddress : '',
+      })
+      return AddJoiningPeerResponse.create({ ...own, dataPathPort: cluster().dataPathPort })
+    }),
+    CancelJoin: onLeader(CA.CancelJoin, async (_, caller) => {
+      await modules.cancelJoin(authorise(caller, 'any').nodeId)
+      return Empty.create()
     }),
     GetUnlockKey: unary<Empty, GetUnlockKeyResponse>(async (_, call) => {
       authorise(peerOf(call), 'manager')

@@ -211,7 +211,8 @@ export class CertificateAuthority {
 
 const wrongToken = () => invalid('wrongToken', 'A valid join token is necessary to join this cluster')
 
-function roleOfToken(cluster: Cluster, token: string): NodeRole {
+/** @throws invalid unless it is one of the cluster's join tokens */
+export function roleOfToken(cluster: Cluster, token: string): NodeRole {
   parseJoinToken(token)
   if (sameToken(token, cluster.rootCa?.managerToken ?? '')) return NodeRole.MANAGER
   if (sameToken(token, cluster.rootCa?.workerToken ?? '')) return NodeRole.WORKER

@@ -14,6 +14,7 @@ import {
 } from '#proto'
 import { conflict, forbidden, newObjectId } from '../../common/index.js'
 import { someOf } from '../../common/list-of.js'
+import { INSTALL_WIREGUARD } from '../../common/rules/data-path.js'
 import { overlaps, parseCidr } from '../ipam/cidr.js'
 import { parseRoutes, routedBy } from '../ipam/host-routes.js'
 import { resizeIngress, suggestion } from '../ipam/ingress-resize.js'
@@ -178,9 +179,7 @@ function unableToEncrypt(view: ReadView): string[] {
   const which = someOf(names, 5)
   return names.length === 0
     ? []
-    : [
-        `these nodes cannot encrypt and will refuse tasks on the network: ${which}; install wireguard-tools there, and wireguard-go where the kernel has no WireGuard`,
-      ]
+    : [`these nodes cannot encrypt and will refuse tasks on the network: ${which}; there, ${INSTALL_WIREGUARD}`]
 }
 
 const mayUse = (task: Task): boolean =>

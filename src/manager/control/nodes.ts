@@ -97,20 +97,40 @@ export class NodeControl {
       for (const admission of this.admissions) admission.validateNodeRemoval?.(tx, node, force)
       if (!force && node.status?.state === NodeState.NODE_READY)
         throw refused('notDown', `node ${id} is not down and can't be removed`, { node: id })
-      const cluster = tx.cluster()
-      if (cluster) {
-        const now = this.clock.now()
-        const lifeMs = Number(cluster.spec?.ca?.nodeCertExpiry ?? 0) / NANOS_PER_MS
-        const kept = cluster.removedNodes.filter((r) => (r.forgetAfter?.seconds ?? 0) * 1000 > now)
-        const forgetAfter = timestamp(now + lifeMs + FORGET_AFTER_EXPIRY_MS)
-        tx.update('cluster', {
-          ...cluster,
-          removedNodes: [...kept, RemovedNode.create({ nodeId: id, forgetAfter })],
-        })
-      }
-      this.#orphanTasks(tx, id)
-      tx.remove('node', id)
+      this.#remove(tx, id)
     })
+  }
+
+  /** Removes the node of a join that has failed. A node that has ever registered stays. */
+  async cancelJoin(id: string, raft: Pick<RaftNode, 'removeMember'>): Promise<void> {
+    const requireUnregistered = (view: Pick<Transaction, 'get'>): void => {
+      const node = view.get('node', id)
+      if (!node) throw objectNotFound('node', id)
+      if (node.description) throw refused('hasJoined', `node ${id} has joined the swarm already`, { node: id })
+    }
+    requireUnregistered(this.store.view())
+    const member = this.raft.status().members.find((m) => m.nodeId === id)
+    if (member) await raft.removeMember(member.raftId)
+    await this.store.update((tx) => {
+      requireUnregistered(tx)
+      this.#remove(tx, id)
+    })
+  }
+
+  #remove(tx: Transaction, id: string): void {
+    const cluster = tx.cluster()
+    if (cluster) {
+      const now = this.clock.now()
+      const lifeMs = Number(cluster.spec?.ca?.nodeCertExpiry ?? 0) / NANOS_PER_MS
+      const kept = cluster.removedNodes.filter((r) => (r.forgetAfter?.seconds ?? 0) * 1000 > now)
+      const forgetAfter = timestamp(now + lifeMs + FORGET_AFTER_EXPIRY_MS)
+      tx.update('cluster', {
+        ...cluster,
+        removedNodes: [...kept, RemovedNode.create({ nodeId: id, forgetAfter })],
+      })
+    }
+    this.#orphanTasks(tx, id)
+    tx.remove('node', id)
   }
 
   /** No node will report on these tasks again, so their addresses and volumes are freed. */

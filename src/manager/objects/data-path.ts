@@ -19,7 +19,7 @@ export function checkJoiningHost(cluster: Cluster, role: NodeRole, host: IssueNo
   if (usesWireGuard(cluster) && !host.hasWireguard)
     throw conflict(
       'noWireGuard',
-      `this swarm was created with --data-path wireguard, and this host has no WireGuard: ${INSTALL_WIREGUARD}`,
+      `this swarm encrypts container traffic, and this host has no WireGuard: ${INSTALL_WIREGUARD}`,
     )
 }
 
@@ -54,11 +54,11 @@ export function dataPathAddressOf(node: Node | null): string {
   return isDataPathAddress(address) ? address : ''
 }
 
-/** 32 bytes in base64. `wg` refuses a key whose two padding bits are not zero. */
-const KEY = /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/
+/** 32 bytes in base64. The two padding bits are zero, so that a key has only one spelling. */
+export const isWireGuardKey = (key: string): boolean => /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/.test(key)
 
 /** The node's public keys, or none if one is malformed. Nodes would refuse it together with the keys of all others. */
 export const dataPathKeysOf = (node: Node): string[] => {
   const keys = node.description?.dataPathKeys ?? []
-  return keys.length === 2 && keys.every((k) => KEY.test(k)) ? keys : []
+  return keys.length === 2 && keys.every(isWireGuardKey) ? keys : []
 }

@@ -100,6 +100,8 @@ async function initialize(modules: MigrationModules, node: Member, { inventory, 
   const { ID, Spec, DefaultAddrPool, SubnetSize } = inventory.cluster
   await shoalOf(modules.local).post('/swarm/init', {
     ...addressesOf(node, ports),
+    // As with Docker, also on public addresses. Only its port was tested.
+    DataPath: 'vxlan',
     DataPathPort: ports.dataPath,
     DefaultAddrPool,
     SubnetSize,

@@ -1,4 +1,5 @@
 // Decides what is imported, and what prevents it. No I/O.
+import { INSTALL_WIREGUARD } from '../../common/rules/data-path.js'
 import { humanSize } from '../../common/size.js'
 import type { HostFacts, MigrationOptions, NodeAddress, Ports } from './contract.js'
 import { type Cluster, hostnameOf, type Network, type Node, type Payload, type Service, type Task } from './objects.js'
@@ -151,7 +152,7 @@ function hostProblems(inventory: Inventory, facts: HostFacts): string[] {
   else if (own && own.LocalNodeState !== 'inactive' && !inventory.shoal.nodeIds.includes(own.NodeID))
     problems.push('it is part of another Shoal swarm: run "shoal swarm leave" there')
   if (!facts.hasWireGuard && inventory.networks.some((network) => network.Options?.encrypted !== undefined))
-    problems.push('encrypted networks need WireGuard: install wireguard-tools')
+    problems.push(`encrypted networks need WireGuard: ${INSTALL_WIREGUARD}`)
   return problems
 }
 

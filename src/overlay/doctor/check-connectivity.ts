@@ -1,4 +1,5 @@
 import { ClusterMember } from '#proto'
+import { INSTALL_WIREGUARD } from '../../common/rules/data-path.js'
 import type { OverlayContext } from '../context.js'
 import type { NetworkProblem } from '../contract.js'
 import { tunnelPorts } from '../encryption/wireguard-keys.js'
@@ -55,7 +56,7 @@ async function checkPeer(
   if (keyless.length > 0) {
     const network = keyless.map((n) => n.record.name).join(', ')
     const cause = 'it has no keys for encrypted networks'
-    const remedy = `install wireguard-tools there, and wireguard-go where its kernel has no WireGuard; then restart shoald`
+    const remedy = `there, ${INSTALL_WIREGUARD}; then restart shoald`
     const others = await checkPeer(
       ctx,
       all.filter((n) => !keyless.includes(n)),

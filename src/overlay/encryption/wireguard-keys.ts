@@ -1,7 +1,9 @@
 import { generateKeyPairSync } from 'node:crypto'
 import type { ClusterMember } from '#proto'
-import { joinHostPort } from '../../common/host-port.js'
+import { wireGuardPort } from '../../common/rules/data-path.js'
+import type { JoiningPeer } from '../contract.js'
 import { addressAt, contains, parseCidr, parseIp } from '../ip.js'
+import type { DeviceConfig, PeerConfig } from './wireguard-device.js'
 
 /**
  * Every node has two WireGuard keys, each with its own interface. All nodes send by the same slot at a time, and change
@@ -25,7 +27,7 @@ export const msUntilSlotChange = (now: number): number => SLOT_PERIOD_MS - (now 
 
 /** The key of one slot. */
 export interface Key {
-  /** In base64, as wg(8) writes it. */
+  /** In base64. */
   readonly secret: string
   readonly public: string
 }
@@ -48,7 +50,8 @@ export const tunnelNet = (slot: Slot): string => `${addressAt(BLOCK, slot * 6553
 export const tunnelAddress = (index: number, slot: Slot): string => addressAt(BLOCK, slot * 65536 + index)
 
 /** The tunnels' UDP ports: those that follow the data path's. */
-export const tunnelPorts = (dataPathPort: number): readonly number[] => SLOTS.map((s) => dataPathPort + 1 + s)
+export const tunnelPorts = (dataPathPort: number): readonly number[] =>
+  SLOTS.map((s) => wireGuardPort(dataPathPort) + s)
 
 /** Another node, as its tunnels need to know it. */
 export interface TunnelPeer {
@@ -61,7 +64,7 @@ export interface TunnelPeer {
   readonly needsKeepalive?: boolean
 }
 
-/** The interval that wg(8) recommends, in seconds. Most NATs keep a UDP mapping for 30 s at least. */
+/** The interval that WireGuard recommends, in seconds. Most NATs keep a UDP mapping for 30 s at least. */
 const KEEPALIVE_S = 25
 
 /**
@@ -85,22 +88,34 @@ function isEndpoint(address: string): boolean {
   return ip !== null && !contains(BLOCK, ip)
 }
 
-/**
- * The configuration of one slot for `wg syncconf`, which changes only what differs and leaves the sessions with other
- * nodes alone. Pure.
- */
-export function tunnelConfig(slot: Slot, key: Key, peers: readonly TunnelPeer[], dataPathPort: number): string {
+/** The configuration of one slot. Pure. */
+export function tunnelConfig(slot: Slot, key: Key, peers: readonly TunnelPeer[], dataPathPort: number): DeviceConfig {
   const port = tunnelPorts(dataPathPort)[slot]!
-  const sections = peers
-    .filter((p) => p.keys[slot])
-    .map((p) =>
-      [
-        '[Peer]',
-        `PublicKey = ${p.keys[slot]}`,
-        `AllowedIPs = ${tunnelAddress(p.index, slot)}/32`,
-        ...(p.address === '' ? [] : [`Endpoint = ${joinHostPort({ host: p.address, port })}`]),
-        ...(p.needsKeepalive ? [`PersistentKeepalive = ${KEEPALIVE_S}`] : []),
-      ].join('\n'),
-    )
-  return `${[`[Interface]\nPrivateKey = ${key.secret}\nListenPort = ${port}`, ...sections].join('\n\n')}\n`
+  return {
+    privateKey: key.secret,
+    listenPort: port,
+    peers: peers
+      .filter((p) => p.keys[slot])
+      .map((p) => ({
+        publicKey: p.keys[slot]!,
+        allowedIp: tunnelAddress(p.index, slot),
+        endpoint: p.address === '' ? null : { host: p.address, port },
+        keepaliveS: p.needsKeepalive ? KEEPALIVE_S : 0,
+      })),
+  }
+}
+
+/**
+ * The configuration with the peers of joins. They have no address in the tunnel, and replace no other peer. Their
+ * keepalives begin the handshake from both sides, since a tunnel also works if only one port is open. Pure.
+ */
+export function withJoiningPeers(config: DeviceConfig, peers: readonly JoiningPeer[]): DeviceConfig {
+  const taken = new Set(config.peers.map(({ publicKey }) => publicKey))
+  const added = peers
+    .filter(({ publicKey }) => !taken.has(publicKey))
+    .map(({ publicKey, dataPathAddress: host }): PeerConfig => {
+      const endpoint = isEndpoint(host) ? { host, port: config.listenPort } : null
+      return { publicKey, allowedIp: null, endpoint, keepaliveS: endpoint ? KEEPALIVE_S : 0 }
+    })
+  return { ...config, peers: [...config.peers, ...added] }
 }

@@ -2,12 +2,14 @@ import { hash } from 'node:crypto'
 import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ClusterMember } from '#proto'
-import { type Timer, unimplemented } from '../../common/index.js'
+import { type Timer, unavailable, unimplemented } from '../../common/index.js'
 import { INSTALL_WIREGUARD } from '../../common/rules/data-path.js'
 import type { OverlayContext } from '../context.js'
+import type { JoiningPeer, KeyExchange } from '../contract.js'
 import { linkAlias } from '../drivers/link-alias.js'
-import { programPath } from '../find-program.js'
-import { hasErrno, type LinkOperation, OWN_ROUTE_METRIC } from '../native.js'
+import { type LinkOperation, OWN_ROUTE_METRIC } from '../native.js'
+import { checkHandshake } from './handshake-check.js'
+import { syncDevice } from './wireguard-device.js'
 import {
   generateKey,
   type Key,
@@ -20,14 +22,16 @@ import {
   tunnelConfig,
   tunnelNet,
   tunnelPeers,
+  withJoiningPeers,
 } from './wireguard-keys.js'
-import { runTool, WireGuardConfigurator } from './wireguard-tools.js'
-
-/** The WireGuard implementation: the kernel's, or else the userspace one. */
-type WireGuardBackend = 'kernel' | 'wireguard-go'
+import { WireGuardLinks } from './wireguard-links.js'
 
 /** How often the interfaces are checked, in ms. One of wireguard-go disappears if that process dies. */
 const CHECK_INTERVAL_MS = 5000
+
+/** How long the peer of a join stays, in ms, and how many there are at most. */
+const JOINING_PEER_MS = 60_000
+const JOINING_PEERS_MAX = 1000
 
 /** While an interface is missing, this route keeps its packets from taking the default route in clear text. */
 const BLACKHOLE = { to: TUNNEL_BLOCK, blackhole: true, metric: OWN_ROUTE_METRIC } as const
@@ -49,9 +53,10 @@ export interface Underlay {
  * would learn the new public key.
  */
 export class Tunnels {
-  readonly #configurator: WireGuardConfigurator
+  readonly #wireGuard: WireGuardLinks
+  /** The hosts that test their tunnel before they join, oldest first. The times are of the monotonic clock. */
+  #joining: readonly (JoiningPeer & { readonly expiresMs: number })[] = []
   #keys: readonly Key[] = []
-  #backend: WireGuardBackend | null | undefined
   #appliedConfig = ''
   /** The host's routes for that configuration. */
   #routes: readonly LinkOperation[] = []
@@ -72,7 +77,7 @@ export class Tunnels {
     private readonly onSlotChange: () => Promise<void>,
     private readonly isSlotFixed: () => boolean,
   ) {
-    this.#configurator = new WireGuardConfigurator(ctx.options.runDir)
+    this.#wireGuard = new WireGuardLinks(ctx)
   }
 
   get #file(): string {
@@ -100,18 +105,38 @@ export class Tunnels {
 
   /** The public keys by slot, for the other nodes; empty if this host cannot encrypt. */
   async publicKeys(): Promise<string[]> {
-    return (await this.#detectBackend()) === null ? [] : this.#ownKeys().map((k) => k.public)
+    return (await this.#wireGuard.isSupported()) ? this.#ownKeys().map((k) => k.public) : []
   }
 
-  /** Whether the programs that tunnels need are installed now. */
-  async isSupported(): Promise<boolean> {
-    this.#backend = undefined
-    return (await this.#detectBackend()) !== null
+  /** Whether this host has WireGuard now. */
+  isSupported(): Promise<boolean> {
+    return this.#wireGuard.isSupported({ refresh: true })
+  }
+
+  /** On a manager: completes handshakes with a host that is about to join, for a minute. Returns this node's public key. */
+  async addJoiningPeer(peer: JoiningPeer): Promise<string> {
+    const [publicKey] = await this.publicKeys()
+    if (!publicKey)
+      throw unavailable(
+        'noWireGuard',
+        `this manager has no WireGuard: join through another one, or there, ${INSTALL_WIREGUARD}`,
+      )
+    const expiresMs = this.ctx.clock.monotonic() + JOINING_PEER_MS
+    this.#joining = [...this.#joining, { ...peer, expiresMs }].slice(-JOINING_PEERS_MAX)
+    await this.ctx.locks.run('tunnels', async () => {
+      if (this.#wanted) await this.#ensure(this.#wanted)
+    })
+    return publicKey
+  }
+
+  /** On a host in no cluster: tests the tunnel to a manager. It uses a tunnel's name, so that a crash leaves no other link. */
+  checkHandshake(exchangeKeys: KeyExchange): Promise<void> {
+    return this.ctx.locks.run('tunnels', () => checkHandshake(this.ctx, this.#wireGuard, this.#link(0), exchangeKeys))
   }
 
   /** @throws unimplemented `encryptedOverlay` if the host lacks something. Nothing is ever sent in clear instead */
   async requireSupport(network: string): Promise<void> {
-    if ((await this.#detectBackend()) === null)
+    if (!(await this.#wireGuard.isSupported()))
       throw unimplemented(
         'encryptedOverlay',
         `overlay network ${network} asks for encryption, which this node cannot do; it is never carried in plain text: ${INSTALL_WIREGUARD}`,
@@ -132,17 +157,16 @@ export class Tunnels {
     const keys = this.#ownKeys()
     const peers = tunnelPeers(self, u.members)
     const configs = SLOTS.map((slot) => tunnelConfig(slot, keys[slot]!, peers, u.dataPathPort))
+    configs[0] = withJoiningPeers(configs[0]!, this.#joining)
     const wanted = JSON.stringify([configs, u.mtu])
     if (wanted === this.#appliedConfig) return
-    const there = new Set((await this.ctx.native.netLinks(null)).map((l) => l.name))
     this.#isUp = true // from here on there is something to remove
     this.#appliedConfig = ''
     const routes: LinkOperation[] = [{ op: 'routeReplace', ...BLACKHOLE }]
     await this.ctx.native.netLink(null, routes)
     for (const slot of SLOTS) {
       const name = this.#link(slot)
-      if (!there.has(name)) await this.#createLink(name)
-      await this.#configurator.configure(name, configs[slot]!)
+      await syncDevice(await this.#wireGuard.ensure(name), configs[slot]!)
       const address = tunnelAddress(self.ingressIndex, slot)
       const route = {
         op: 'routeReplace',
@@ -171,7 +195,8 @@ export class Tunnels {
         const links = await this.ctx.native.netLinks(null)
         const missing = this.links().filter((name) => !links.some((l) => l.name === name && l.up))
         const isIntact = missing.length === 0 && this.#appliedConfig !== '' && (await this.#restoreRoutes())
-        if (!this.#wanted || isIntact) return
+        if (!this.#wanted) return
+        if (isIntact) return await this.#expireJoiningPeers(this.#wanted)
         this.#appliedConfig = ''
         await this.#ensure(this.#wanted)
         this.ctx.log.warn('restored the WireGuard tunnels', { missing })
@@ -182,6 +207,13 @@ export class Tunnels {
         this.#lastError = error
       }
     })
+  }
+
+  async #expireJoiningPeers(u: Underlay): Promise<void> {
+    const current = this.#joining.filter(({ expiresMs }) => expiresMs > this.ctx.clock.monotonic())
+    if (current.length === this.#joining.length) return
+    this.#joining = current
+    await this.#ensure(u)
   }
 
   /**
@@ -203,8 +235,7 @@ export class Tunnels {
       if (!this.#isUp && !existsSync(this.#file)) return
       this.#isUp = false
       this.#appliedConfig = ''
-      for (const name of this.links())
-        await this.ctx.native.netLink(null, [{ op: 'linkDel', name, tolerate: ['ENODEV'] }])
+      for (const name of this.links()) await this.#wireGuard.delete(name)
       await this.ctx.native.netLink(null, [DELETE_BLACKHOLE])
     })
   }
@@ -216,6 +247,7 @@ export class Tunnels {
   deleteKeys(): void {
     rmSync(this.#file, { force: true })
     this.#keys = []
+    this.#joining = []
   }
 
   /** Stops the timers. The tunnels stay. */
@@ -250,30 +282,5 @@ export class Tunnels {
     chmodSync(this.#file, 0o600) // an existing file keeps its mode
     this.#keys = keys
     return keys
-  }
-
-  async #detectBackend(): Promise<WireGuardBackend | null> {
-    if (this.#backend !== undefined) return this.#backend
-    if (!(await programPath('wg'))) return null // it may still be installed
-    const name = `${this.ctx.options.instance}_wgtry`
-    try {
-      await this.ctx.native.netLink(null, [
-        // The device exists if a crash has left it, or another check is running.
-        { op: 'linkAdd', name, kind: 'wireguard', tolerate: ['EEXIST'] },
-        { op: 'linkDel', name, tolerate: ['ENODEV'] },
-      ])
-      this.#backend = 'kernel'
-    } catch (e) {
-      if (!hasErrno(e, 'EOPNOTSUPP', 'ENOTSUP', 'EPERM')) throw e
-      if (!existsSync('/dev/net/tun') || !(await programPath('wireguard-go'))) return null
-      this.#backend = 'wireguard-go'
-    }
-    return this.#backend
-  }
-
-  async #createLink(name: string): Promise<void> {
-    if ((await this.#detectBackend()) === 'kernel')
-      await this.ctx.native.netLink(null, [{ op: 'linkAdd', name, kind: 'wireguard', tolerate: ['EEXIST'] }])
-    else await runTool('wireguard-go', [name]) // the program continues in the background, and ends with the interface
   }
 }

@@ -48,7 +48,7 @@ export interface NetlinkMessage {
   readonly attributes: NetlinkAttributes
 }
 
-/** Splits the kernel's reply into its messages. */
+/** Splits the kernel's reply into its messages. It also reads those of generic netlink, whose header has the same size. */
 export function readMessages(bytes: Buffer): NetlinkMessage[] {
   const messages: NetlinkMessage[] = []
   const headers = MESSAGE_HEADER + NETFILTER_HEADER

@@ -73,7 +73,7 @@ export class IngressMesh {
     return meshLink(this.ctx.options.instance)
   }
 
-  /** Who may send VXLAN here, and to which port; nobody while this node is alone. */
+  /** Who may send VXLAN here, and to which port; nobody while this node is alone, except that joining hosts test WireGuard. */
   get senders(): Pick<AllowedTraffic, 'members' | 'dataPathPorts' | 'tunnels'> {
     const { links: tunnels, vnis } = this.#secured
     const dataPathPorts = [
@@ -81,10 +81,10 @@ export class IngressMesh {
       ...(tunnels.length > 0 ? tunnelPorts(this.#dataPathPort) : []),
       LEASE_PORT,
     ]
-    if (this.#members.length <= 1) return { members: [], dataPathPorts }
     // The host's table still drops VXLAN packets that have not come through a tunnel.
     if (vnis === 'all')
       return { members: this.#isOverIpv6 ? ['::/0', TUNNEL_BLOCK] : ['0.0.0.0/0'], dataPathPorts, tunnels }
+    if (this.#members.length <= 1) return { members: [], dataPathPorts }
     return { members: tunnels.length > 0 ? [...this.#members, TUNNEL_BLOCK] : this.#members, dataPathPorts, tunnels }
   }
 

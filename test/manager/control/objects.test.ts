@@ -474,6 +474,6 @@ test('whoever makes an encrypted network hears of the nodes that cannot take par
   await lab.node({}, { hostname: 'able', dataPathKeys: ['a', 'b'] })
   t.deepEqual((await make('open', {})).warnings, [])
   const [warning, ...more] = (await make('secret', { encrypted: '' })).warnings
-  t.regex(warning!, /refuse tasks on the network: old; install wireguard-tools there/)
+  t.regex(warning!, /refuse tasks on the network: old; there, .*apt install wireguard-go/)
   t.deepEqual(more, [])
 })

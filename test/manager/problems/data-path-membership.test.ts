@@ -46,7 +46,7 @@ test('an address that other hosts cannot reach is a problem', (t) => {
 
 test('missing keys and a failed device are problems with their own remedies', (t) => {
   const wireGuard = Cluster.create({ dataPath: { mode: DataPathMode.DATA_PATH_WIREGUARD, mtu: 1500 } })
-  t.regex(problems(['10.0.0.1'], {}, wireGuard), /no WireGuard keys; .*apt install wireguard-tools/)
+  t.regex(problems(['10.0.0.1'], {}, wireGuard), /no WireGuard keys; .*apt install wireguard-go/)
   const networkStatus = NodeNetworkStatus.create({ dataPathError: 'no device' })
   t.regex(problems(['10.0.0.1'], { networkStatus }), /^n0 no device; correct that on n0/)
 })

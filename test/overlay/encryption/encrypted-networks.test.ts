@@ -10,9 +10,9 @@ import {
   type SandboxProvider,
 } from '../../../src/overlay/cluster-networks.js'
 import type { OverlayContext } from '../../../src/overlay/context.js'
+import type { DeviceUpdate } from '../../../src/overlay/encryption/wireguard-device.js'
 import { generateKey, type Key, SLOTS, slotAt, tunnelAddress } from '../../../src/overlay/encryption/wireguard-keys.js'
-import { WireGuardConfigurator } from '../../../src/overlay/encryption/wireguard-tools.js'
-import { programPath } from '../../../src/overlay/find-program.js'
+import { WireGuardLinks } from '../../../src/overlay/encryption/wireguard-links.js'
 import type { IngressMesh } from '../../../src/overlay/ingress/mesh.js'
 import type { LinkOperation } from '../../../src/overlay/native.js'
 import { overlayOptions } from '../../../src/overlay/options.js'
@@ -21,18 +21,22 @@ import { until } from '../../support/until.js'
 import { temporaryDir } from '../../worker/support.js'
 import { fullUpdate, overlayNetwork } from '../support/cluster.js'
 
-// A node has keys only if `wg` is installed. It is never run here.
-const hasWg = (await programPath('wg')) !== null
-if (!hasWg) console.log('skipped: encrypted networks: wg not installed')
-const run = hasWg ? test.serial : test.serial.skip
-
 const HOUR = 3600_000
 const done = async (): Promise<void> => {}
 const none = async (): Promise<never[]> => []
 
-/** The last configuration of each WireGuard interface, by its name. */
-const configs = new Map<string, string>()
-WireGuardConfigurator.prototype.configure = async (name, config) => void configs.set(name, config)
+/** The last update of each WireGuard interface, by its name. */
+const configs = new Map<string, DeviceUpdate>()
+/** Whether peers answer handshakes. */
+let isPortOpen = true
+WireGuardLinks.prototype.isSupported = async () => true
+WireGuardLinks.prototype.ensure = async (name) => ({
+  read: async () => ({
+    listenPort: 0,
+    peers: (configs.get(name)?.peers ?? []).map(({ publicKey }) => ({ publicKey, hasHandshake: isPortOpen })),
+  }),
+  update: async (update) => void configs.set(name, update),
+})
 
 class TestNode {
   networks!: ClusterNetworks
@@ -61,7 +65,7 @@ class TestNode {
     const netLink = async (netns: string | null, operations: readonly LinkOperation[]): Promise<void> => {
       for (const o of operations) {
         if (o.op === 'fdbReplace') this.destination = o.dst ?? ''
-        if (netns === null && o.op === 'linkSet' && o.mtu) this.links.set(o.name, o.mtu)
+        if (netns === null && o.op === 'linkSet' && (o.mtu || o.alias)) this.links.set(o.name, o.mtu ?? 0)
         if (netns === null && o.op === 'linkDel') this.links.delete(o.name)
         if (netns === null && o.op === 'addrAdd') this.addresses.add(o.address)
         if (netns !== null || o.op !== 'routeReplace') continue
@@ -107,7 +111,7 @@ class TestNode {
 
   /** The key by which WireGuard knows the other node, in each slot. */
   get peerKeys(): (string | undefined)[] {
-    return this.networks.tunnels.links().map((link) => /^PublicKey = (.*)$/m.exec(configs.get(link) ?? '')?.[1])
+    return this.networks.tunnels.links().map((link) => configs.get(link)?.peers[0]?.publicKey)
   }
 
   /** Resolves when the work that timers have started on the network is done. */
@@ -151,19 +155,22 @@ async function startWithKeys(node: TestNode, keys: readonly Key[]): Promise<void
   await node.start()
 }
 
-run("without a quorum, nodes know each other's keys for days, also after a restart of the daemon", async (t) => {
-  const { a, b, distributeKeys, nextHour } = await cluster(t)
-  const before = [await a.keys(), await b.keys()]
-  for (let hour = 1; hour <= 72; hour++) {
-    await nextHour()
-    if (hour === 40) await a.start()
-    t.deepEqual([b.peerKeys, a.peerKeys], [await a.keys(), await b.keys()], `hour ${hour}`)
-  }
-  await distributeKeys()
-  t.deepEqual([b.peerKeys, a.peerKeys], before, 'the quorum is back')
-})
+test.serial(
+  "without a quorum, nodes know each other's keys for days, also after a restart of the daemon",
+  async (t) => {
+    const { a, b, distributeKeys, nextHour } = await cluster(t)
+    const before = [await a.keys(), await b.keys()]
+    for (let hour = 1; hour <= 72; hour++) {
+      await nextHour()
+      if (hour === 40) await a.start()
+      t.deepEqual([b.peerKeys, a.peerKeys], [await a.keys(), await b.keys()], `hour ${hour}`)
+    }
+    await distributeKeys()
+    t.deepEqual([b.peerKeys, a.peerKeys], before, 'the quorum is back')
+  },
+)
 
-run('an upgraded node keeps the keys of the earlier version, however old they are', async (t) => {
+test.serial('an upgraded node keeps the keys of the earlier version, however old they are', async (t) => {
   const { a, nextHour } = await cluster(t)
   const keys = SLOTS.map(() => generateKey())
   for (let hour = 0; hour < 24; hour++) await nextHour()
@@ -174,7 +181,7 @@ run('an upgraded node keeps the keys of the earlier version, however old they ar
   )
 })
 
-run('a node never sends by the tunnel whose key a peer of an earlier version is replacing', async (t) => {
+test.serial('a node never sends by the tunnel whose key a peer of an earlier version is replacing', async (t) => {
   const { a, b, clock, distributeKeys, nextHour } = await cluster(t)
   const keys = SLOTS.map(() => generateKey())
   await startWithKeys(b, keys)
@@ -193,7 +200,7 @@ run('a node never sends by the tunnel whose key a peer of an earlier version is 
   }
 })
 
-run('a node that leaves the swarm joins again with new keys', async (t) => {
+test.serial('a node that leaves the swarm joins again with new keys', async (t) => {
   const { a } = await cluster(t)
   const before = await a.keys()
   await a.networks.clusterLeft()
@@ -203,7 +210,7 @@ run('a node that leaves the swarm joins again with new keys', async (t) => {
   t.false(after.some((key) => before.includes(key)))
 })
 
-run('an encrypted ingress network sends to the tunnel addresses of other nodes', async (t) => {
+test.serial('an encrypted ingress network sends to the tunnel addresses of other nodes', async (t) => {
   const { a, b, clock, nextHour } = await cluster(t, { ingress: true })
   for (let hour = 1; hour <= 24; hour++) {
     await nextHour()
@@ -213,7 +220,7 @@ run('an encrypted ingress network sends to the tunnel addresses of other nodes',
 
 const WIREGUARD = { mode: DataPathMode.DATA_PATH_WIREGUARD, mtu: 1400 }
 
-run(
+test.serial(
   'with the WireGuard data path, a plain network uses the tunnels, also after a restart without managers',
   async (t) => {
     const { a, b, nextHour, distributeKeys } = await cluster(t, { dataPath: WIREGUARD })
@@ -232,7 +239,7 @@ run(
   },
 )
 
-run('a node sends nothing to a peer without keys', async (t) => {
+test.serial('a node sends nothing to a peer without keys', async (t) => {
   const { a, b } = await cluster(t, { dataPath: WIREGUARD })
   const members = [a, b].map((n) => ClusterMember.create({ ...n.self, ingressIndex: n.index }))
   a.destination = ''
@@ -241,7 +248,7 @@ run('a node sends nothing to a peer without keys', async (t) => {
   t.is(a.destination, '')
 })
 
-run('tunnels that have disappeared are created again, and those of a node that has left are not', async (t) => {
+test.serial('tunnels that have disappeared are created again, and those of a node that has left are not', async (t) => {
   const { a, nextHour } = await cluster(t, { dataPath: WIREGUARD })
   a.links.clear()
   await nextHour()
@@ -251,7 +258,7 @@ run('tunnels that have disappeared are created again, and those of a node that h
   t.deepEqual([a.links.size, a.networks.dataPath], [0, null])
 })
 
-run('routes and addresses of the tunnels that another program has removed are restored', async (t) => {
+test.serial('routes and addresses of the tunnels that another program has removed are restored', async (t) => {
   const { a, clock } = await cluster(t)
   const before = { routes: [...a.routes], addresses: [...a.addresses] }
   t.true(before.routes.includes('198.18.0.0/15'))
@@ -262,3 +269,48 @@ run('routes and addresses of the tunnels that another program has removed are re
     t.deepEqual({ routes: [...a.routes], addresses: [...a.addresses] }, before)
   }
 })
+
+test.serial(
+  'a manager has the peer of a join for a minute, without an address, and it replaces no member',
+  async (t) => {
+    const { a, b, clock } = await cluster(t, { dataPath: WIREGUARD })
+    const { tunnels } = a.networks
+    const config = (): DeviceUpdate => configs.get(tunnels.links()[0]!)!
+    const [member] = config().peers
+    const [open, behindNat] = [generateKey().public, generateKey().public]
+    t.is(await tunnels.addJoiningPeer({ publicKey: open, dataPathAddress: '10.88.0.9' }), (await a.keys())[0]!)
+    await tunnels.addJoiningPeer({ publicKey: behindNat, dataPathAddress: '' })
+    await tunnels.addJoiningPeer({ publicKey: (await b.keys())[0]!, dataPathAddress: '10.88.0.9' })
+    await clock.advance(50_000)
+    t.deepEqual(config().peers, [
+      member,
+      { publicKey: open, allowedIp: null, endpoint: { host: '10.88.0.9', port: 4790 }, keepaliveS: 25 },
+      { publicKey: behindNat, allowedIp: null, endpoint: null, keepaliveS: 0 },
+    ])
+    await clock.advance(15_000)
+    await until('they have expired', () => config().peers.length === 1)
+    t.deepEqual([config().peers, config().removedKeys], [[member], [open, behindNat]])
+  },
+)
+
+test.serial(
+  "the test before a join names the swarm's port if there is no handshake, and leaves no interface",
+  async (t) => {
+    const { a, clock } = await cluster(t)
+    await a.networks.clusterLeft()
+    const manager = { publicKey: generateKey().public, dataPathAddress: '10.88.0.2', dataPathPort: 5000 }
+    const check = (): Promise<void> => a.networks.tunnels.checkHandshake(async () => manager)
+    await check()
+    t.like(configs.get(a.networks.tunnels.links()[0]!), {
+      listenPort: 5001,
+      peers: [{ publicKey: manager.publicKey, endpoint: { host: '10.88.0.2', port: 5001 } }],
+    })
+    t.is(a.links.size, 0)
+    isPortOpen = false
+    const refused = t.throwsAsync(check(), { code: 'noHandshake', message: /at 10.88.0.2, .* Open 5001\/udp/ })
+    await until('the interface is up', () => a.links.size === 1)
+    await clock.advance(16_000)
+    await refused
+    t.is(a.links.size, 0)
+  },
+)

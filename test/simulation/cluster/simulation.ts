@@ -1,4 +1,4 @@
-import { ClusterSpec, NodeAvailability, NodeRole, NodeState, type Service } from '#proto'
+import { ClusterSpec, DataPathMode, NodeAvailability, NodeRole, NodeState, type Service } from '#proto'
 import { Emitter, newObjectId, type Rng, ShoalError, seededRng, unavailable } from '../../../src/common/index.js'
 import type { Logger } from '../../../src/common/log.js'
 import { freeIngressIndex, newNode, signer } from '../../../src/manager/ca/index.js'
@@ -115,6 +115,7 @@ export class Simulation {
       node.init({
         ...first.addresses,
         ...{ defaultAddressPool: [], subnetSize: 0, dataPathPort: 4789, forceNewCluster: false },
+        dataPath: { mode: DataPathMode.DATA_PATH_VXLAN },
         availability: NodeAvailability.ACTIVE,
         spec: ClusterSpec.create({ volumeHomes: true, ...this.options.cluster }),
       }),

@@ -15,7 +15,7 @@ export interface Host {
   readonly loginAddresses: readonly string[]
   /** The host's value of `--advertise-addr`. */
   readonly given?: string | undefined
-  /** Whether it has no `wg`, and the command will not install that. */
+  /** Whether it has no WireGuard, and the command will not install wireguard-go. */
   readonly lacksWireGuard?: boolean
   /** Set if the host is in the swarm already. */
   readonly member?: Member | undefined

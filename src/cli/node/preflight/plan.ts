@@ -5,6 +5,8 @@ import {
   addressFamily,
   type DataPathName,
   DEFAULT_PATH_MTU,
+  defaultDataPathFor,
+  defaultWireGuardMtu,
   INSTALL_WIREGUARD,
   isPublicAddress,
 } from '../../../common/rules/data-path.js'
@@ -64,14 +66,14 @@ export function defaultDataPath({ hosts, check }: Pick<PlanInput, 'hosts' | 'che
   const addresses = chooseAddresses(hosts, check?.results ?? [], 'vxlan')
   // Behind 1:1 NAT, a first host has to change to its public address if the next ones are in another network.
   const [only, second] = hosts
-  const mayChange = only && !second && !requestedAddress(only) && only.loginAddresses.some(isPublicAddress)
-  return mayChange || hosts.some((host) => publicAddressOf(host, addresses)) ? 'wireguard' : 'vxlan'
+  const later = only && !second && !requestedAddress(only) ? only.loginAddresses : []
+  return defaultDataPathFor([...later, ...hosts.flatMap((host) => dataPathAddressesOf(host, addresses))])
 }
 
-/** Returns the address of a host's container traffic if that is public. If it is unknown, the login address counts. */
-function publicAddressOf(host: Host, addresses: Plan['addresses']): string | undefined {
+/** Returns the address of a host's container traffic. If it is unknown, the login addresses count. */
+function dataPathAddressesOf(host: Host, addresses: Plan['addresses']): readonly string[] {
   const known = host.member?.dataPathAddress ?? addresses.get(host)?.address
-  return (known ? [known] : host.loginAddresses).find(isPublicAddress)
+  return known ? [known] : host.loginAddresses
 }
 
 export function makePlan(input: PlanInput): Plan {
@@ -146,7 +148,7 @@ function chooseMtu(addresses: Plan['addresses'], input: PlanInput): number | und
   if (input.mtu !== undefined) return input.mtu
   if (!input.isNewSwarm) return undefined
   const mtus = [...addresses].flatMap(([host, candidate]) => linkMtu(host, candidate) ?? [])
-  if (dataPath === 'wireguard') return Math.min(DEFAULT_PATH_MTU, ...mtus)
+  if (dataPath === 'wireguard') return defaultWireGuardMtu(mtus)
   // Jumbo frames do not pass a cloud's internet gateway.
   const isMapped = [...addresses.values()].some(({ local }) => !local)
   const smallest = Math.min(...mtus, isMapped ? DEFAULT_PATH_MTU : Infinity)
@@ -189,7 +191,7 @@ function addressProblems(host: Host, addresses: Plan['addresses'], input: PlanIn
 function clearTextProblems(host: Host, addresses: Plan['addresses'], input: PlanInput): Problem[] {
   if (input.dataPath !== 'vxlan' || input.allowsClearText) return []
   const peers = [host, ...input.hosts.filter(({ member }) => member)]
-  const address = peers.map((peer) => publicAddressOf(peer, addresses)).find(Boolean)
+  const address = peers.flatMap((peer) => dataPathAddressesOf(peer, addresses)).find(isPublicAddress)
   if (address === undefined) return []
   return [
     error(

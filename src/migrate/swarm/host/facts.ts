@@ -2,6 +2,7 @@
 import { isIP } from 'node:net'
 import { parseJson } from '../../../common/exact-json.js'
 import { hostOf } from '../../../common/host-port.js'
+import { HAS_WIREGUARD_COMMAND } from '../../../common/rules/data-path.js'
 import { parseJsonObject } from '../../files.js'
 import type { HostFacts } from '../contract.js'
 import { type Info, type MountPoint, TASK_LABEL, type Volume } from '../objects.js'
@@ -43,7 +44,7 @@ for name in $anonymous ${volumes.filter((name) => VOLUME_NAME.test(name)).join('
 done
 show image "$(d image ls -q --no-trunc | sort -u | xargs -r docker -H unix://${DOCKER_SOCKET} image inspect --format '${IMAGE_FORMAT}' 2>/dev/null)"
 show unit "$(systemctl show --property FragmentPath --value docker.service 2>/dev/null)"
-show wg "$(command -v wg)"
+! ${HAS_WIREGUARD_COMMAND} || show wireguard yes
 show agent "$(shoal migrate swarm agent --protocol 2>/dev/null)"
 show version "$(s --version)"
 if out=$(s info --format '{{json .}}'); then
@@ -77,7 +78,7 @@ export function parseFacts(output: string): HostFacts {
     shoal: objects<Info>('shoal')[0] ?? null,
     hasAgent: all('agent')[0] === AGENT_PROTOCOL,
     shoalVersion: /^Shoal version ([^\s,]+)/.exec(all('version')[0] ?? '')?.[1],
-    hasWireGuard: all('wg').length > 0,
+    hasWireGuard: all('wireguard').length > 0,
     unitFile: all('unit')[0] ?? '',
     settings: file('settings', '/etc/docker/daemon.json'),
     listenAddress: isIP(listenAddress) ? listenAddress : '',
