@@ -12,6 +12,7 @@ test("a lab's swarm has VXLAN also on a public subnet, unless its file says othe
   const socket = join(await temporaryDir(t), 'shoal.sock')
   const requests: unknown[] = []
   const server = createServer(async (request, response) => {
+    response.setHeader('Content-Type', 'application/json')
     if (request.method === 'GET') return void response.end('{"Swarm":{"LocalNodeState":"inactive"}}')
     requests.push(await json(request))
     response.writeHead(409).end('{"message":"enough"}')

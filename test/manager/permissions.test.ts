@@ -172,6 +172,7 @@ test('each call is open to whom the manual says, and to nobody else', async (t) 
       const nodeId = identity?.nodeId ?? 'x'
       const requests: Record<string, object> = {
         'CA.IssueNodeCertificate': { csr: (await newSigningRequest()).csr },
+        'CA.AddJoiningPeer': { token: token.replace(/.$/, (last) => (last === '0' ? '1' : '0')) },
         'Control.Get': GetRequest.create({ kind: ObjectKind.KIND_NETWORK, reference: 'none' }),
         'Control.Remove': RemoveRequest.create({ kind: ObjectKind.KIND_TASK, id: 'none' }),
         'Control.AttachNetwork': AttachNetworkRequest.create({ nodeId, network: 'none', containerId: 'a'.repeat(64) }),
@@ -189,7 +190,8 @@ test('each call is open to whom the manual says, and to nobody else', async (t) 
           if (cell === 'with a token') {
             t.is(code, 'wrongToken', what)
             const request = IssueNodeCertificateRequest.create({ features: [...FEATURES], ...requests[call], token })
-            t.is(await outcome(client, call, request), '', what)
+            // This swarm has no WireGuard.
+            t.is(await outcome(client, call, request), call === 'CA.AddJoiningPeer' ? 'noTunnels' : '', what)
           } else t.is(REFUSALS.has(code), cell === 'no', what)
           if (cell === 'yes' || cell === 'no' || cell === 'with a token') return
           // A part is open: everything else is not.

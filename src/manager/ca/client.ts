@@ -103,7 +103,7 @@ export function createCaClient(modules: { readonly clock: Clock; readonly dial?:
     cancelJoin: async ({ remote, identity }) => {
       const client = dial({ address: remote, identity })
       try {
-        await callUnary(client, CA.CancelJoin, Empty.create(), { deadlineMs: CALL_DEADLINE_MS })
+        await callUnary(client, CA.CancelJoin, { nodeId: identity.nodeId }, { deadlineMs: CALL_DEADLINE_MS })
       } finally {
         client.close()
       }

@@ -9,7 +9,7 @@ import {
   type Method,
 } from '#proto'
 import { callUnary, type Peer, peerOf, unary } from '../../common/grpc/index.js'
-import { type Clock, invalid, unavailable } from '../../common/index.js'
+import { type Clock, forbidden, invalid, unavailable } from '../../common/index.js'
 import { isDataPathAddress } from '../../common/rules/data-path.js'
 import type { ManagerModules } from '../contract.js'
 import type { LeaderConnection } from '../leader/index.js'
@@ -84,8 +84,10 @@ export function caHandlers(modules: CaHandlers): UntypedServiceImplementation {
       })
       return AddJoiningPeerResponse.create({ ...own, dataPathPort: cluster().dataPathPort })
     }),
-    CancelJoin: onLeader(CA.CancelJoin, async (_, caller) => {
-      await modules.cancelJoin(authorise(caller, 'any').nodeId)
+    CancelJoin: onLeader(CA.CancelJoin, async ({ nodeId }, caller) => {
+      if (authorise(caller, 'any').nodeId !== nodeId)
+        throw forbidden('foreignNode', `a node can only cancel its own join, and not that of "${nodeId}"`)
+      await modules.cancelJoin(nodeId)
       return Empty.create()
     }),
     GetUnlockKey: unary<Empty, GetUnlockKeyResponse>(async (_, call) => {

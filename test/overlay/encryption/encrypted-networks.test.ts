@@ -65,7 +65,8 @@ class TestNode {
     const netLink = async (netns: string | null, operations: readonly LinkOperation[]): Promise<void> => {
       for (const o of operations) {
         if (o.op === 'fdbReplace') this.destination = o.dst ?? ''
-        if (netns === null && o.op === 'linkSet' && (o.mtu || o.alias)) this.links.set(o.name, o.mtu ?? 0)
+        if (netns === null && o.op === 'linkSet' && (o.mtu || o.alias?.endsWith('tunnel')))
+          this.links.set(o.name, o.mtu ?? 0)
         if (netns === null && o.op === 'linkDel') this.links.delete(o.name)
         if (netns === null && o.op === 'addrAdd') this.addresses.add(o.address)
         if (netns !== null || o.op !== 'routeReplace') continue

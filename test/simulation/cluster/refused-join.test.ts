@@ -1,10 +1,16 @@
 import test from 'ava'
+import { writeDurable } from '../../../src/common/state-files.js'
+import { newSigningRequest } from '../../../src/manager/ca/index.js'
 import { Host } from './model/host.js'
 import { simulate } from './run.js'
+
+/** A node generates its key on another thread, which simulated time does not wait for. */
+const { key } = await newSigningRequest()
 
 test.serial('a refused join of a manager leaves no node and no member, and the host can join again', (t) =>
   simulate({ hosts: ['m1'] }, async (sim) => {
     const host = new Host(sim, 'm2', 'm2', '192.0.2.200')
+    await writeDurable(`${host.swarmDir}.joining`, key)
     host.start()
     const join = (advertiseAddress: string): Promise<void> =>
       host.command((node) =>
