@@ -90,7 +90,7 @@ test('the trial on machines types what the manual says', (t) => {
   const said = new Set(blocks.flatMap((b) => commandsOf(b).flatMap((s) => plain(s.command).split('\n'))))
   const typed = [
     ...readFileSync('test/vm/manual.sh', 'utf8').matchAll(/^ +(?:sees|soon \d+) (?:'[^']*'|\S+) (.+?)(?: ;;)?$/gm),
-  ].map((m) => plain(m[1]!))
+  ].map((m) => plain(m[1]!).replace(' --data-path vxlan', '')) // as in manual-lab.ts
   t.deepEqual(
     typed.filter((command) => !said.has(command)),
     [],
