@@ -19,7 +19,7 @@ export function npmPackage({ tree, arch, out }) {
   rmSync(join(root, 'package.json'))
   writeFileSync(
     join(root, 'package.json'),
-    `${JSON.stringify({ ...own, bin: { shoal: 'bin/shoal', shoald: 'bin/shoald' }, files: ['bin', 'build', 'certs', ...DOCUMENTS] }, null, 2)}\n`,
+    `${JSON.stringify({ ...own, bin: { shoal: 'bin/shoal', shoald: 'bin/shoald' }, files: ['bin', 'build', 'certs', 'exercises', ...DOCUMENTS] }, null, 2)}\n`,
   )
   for (const name of DOCUMENTS) copyFileSync(join(tree, 'usr/share/doc/shoal', name), join(root, name))
   return pack(root, join(out, `shoal-${staged.version}-npm-linux-${arch}.tgz`))

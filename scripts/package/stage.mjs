@@ -109,6 +109,7 @@ export async function stageProgram({ arch, lib, node }) {
   // The default settings of a lab's hosts.
   copy('packaging/daemon.json', join(lib, 'packaging/daemon.json'))
   copy('packaging/upgrade.sh', join(lib, 'packaging/upgrade.sh'))
+  copy('exercises', join(lib, 'exercises'))
   const commandModules = await stageCommand(lib)
   const files = []
   for (const module of ['daemon/start.js', 'lab/index.js', 'simulator/main.js'])

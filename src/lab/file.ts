@@ -73,7 +73,7 @@ export interface LabFile extends Omit<LabSpec, 'name' | 'subnet'> {
 type Environment = Readonly<Record<string, string | undefined>>
 
 /** A value of the file with its place. Its methods throw errors that have line and path. */
-class Value {
+export class Value {
   constructor(
     readonly tree: Tree,
     readonly at: DocumentPath,
@@ -144,23 +144,35 @@ class Value {
   }
 }
 
+/** Reads the only YAML document of a file. @throws invalid */
+export function readDocument(
+  path: string,
+  kind: 'a lab file' | 'an exercise file',
+  warn: (text: string) => void,
+): ReturnType<typeof readDocuments>[number] | undefined {
+  const stats = statSync(path, { throwIfNoEntry: false })
+  const file = `${kind.replace(/^an? /, '')} ${path}`
+  if (!stats?.isFile()) throw invalid('noLabFile', `${file}: ${stats ? 'not a regular file' : 'no such file'}`)
+  if (stats.size > FILE_BYTES_MAX) throw invalid('noLabFile', `${file}: larger than 1 MiB`)
+  const [document, second] = readDocuments(readFileSync(path), path, warn)
+  if (second) throw invalid('noLabFile', `${path}:${second.place.line}: ${kind} has one YAML document; remove this one`)
+  return document
+}
+
 /** Reads a lab file. Relative paths in it begin at its directory. @throws invalid, with line and path */
 export function readLabFile(path: string, env: Environment, warn: (text: string) => void): LabFile {
-  const stats = statSync(path, { throwIfNoEntry: false })
-  if (!stats?.isFile()) throw invalid('noLabFile', `lab file ${path}: ${stats ? 'not a regular file' : 'no such file'}`)
-  if (stats.size > FILE_BYTES_MAX) throw invalid('noLabFile', `lab file ${path}: larger than 1 MiB`)
-  const [document, second] = readDocuments(readFileSync(path), path, warn)
-  if (second)
-    throw invalid('noLabFile', `${path}:${second.place.line}: a lab file has one YAML document; remove this one`)
+  const document = readDocument(path, 'a lab file', warn)
   if (!isMapping(document?.value) || !document.value.hosts)
     throw invalid(
       'noLabFile',
       `${path}:${document?.place.line ?? 1}: hosts: a lab file needs hosts, such as "hosts: { m: { count: 3 } }"`,
     )
-  return readLab(new Value(document.value, DocumentPath.top, env).fields(TOP_KEYS), dirname(resolve(path)))
+  return readLab(new Value(document.value, DocumentPath.top, env), dirname(resolve(path)))
 }
 
-function readLab(top: Partial<Record<(typeof TOP_KEYS)[number], Value>>, dir: string): LabFile {
+/** Reads the keys of a lab file, which have to include `hosts`. */
+export function readLab(lab: Value, dir: string): LabFile {
+  const top = lab.fields(TOP_KEYS)
   const existingFile = (text: string): string => {
     const file = resolve(dir, text)
     if (!statSync(file, { throwIfNoEntry: false })?.isFile()) throw new Error(`no such file: ${file}`)

@@ -6,7 +6,7 @@
  *     console m1               commands behind "$ ", each with what it prints
  *     console m1 eventually    repeated until that is printed
  *     console m1 without-m3    while m3 is switched off
- *     sh lab, console lab      on the machine that runs a lab: lab-exercises.test.ts, and readme.test.ts
+ *     sh lab, console lab      on the machine that runs a lab: readme.test.ts
  *     sh project               in the directory of the tutorial's project: deploy.test.ts
  *     yaml project             keys to add to its compose.shoal.yaml
  *     sh check                 needs a real host: only read by the programs' parsers

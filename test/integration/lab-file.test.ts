@@ -1,4 +1,4 @@
-// One lab from a file, through the commands that change it. The manual's exercises are in test/docs/lab-exercises.test.ts.
+// One lab from a file, through the commands that change it. The exercises are in test/integration/lab-exercises.test.ts.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'

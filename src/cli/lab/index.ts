@@ -2,6 +2,7 @@ import type { EngineClient } from '../../common/api/engine-client.js'
 import type { commands as Commands } from '../../lab/index.js'
 import { type Cli, type Command, collect, confirm, Exit, pairs, unsigned } from '../command.js'
 import { labContexts } from './context.js'
+import { registerExercise } from './exercise.js'
 import { rerunOutsideExec } from './outside-exec.js'
 
 /** The lab is a file of its own beside the command's, and is only loaded when one of its commands runs. */
@@ -52,6 +53,7 @@ export function registerLab(parent: Command, cli: Cli): void {
   registerHosts(scope)
   registerFaults(scope)
   registerInspection(scope)
+  registerExercise(scope.named, scope.terminal)
 }
 
 /** The engine of the current context, or the default one if that context is a lab's. */

@@ -1,0 +1,27 @@
+import type { commands } from '../../lab/index.js'
+import { type Command, Exit } from '../command.js'
+import { shoalContext } from '../context/current.js'
+import { labContexts } from './context.js'
+
+type Flags = Parameters<typeof import('../../lab/index.js').exercise>[1] & { readonly force?: boolean }
+
+/** Adds `lab exercise`. */
+export function registerExercise(
+  named: (verb: string, description: string) => Command,
+  terminal: (force?: boolean) => commands.Terminal,
+): void {
+  named('exercise', 'List the exercises, prepare a lab for one, or check the result')
+    .argument('[name-or-file]')
+    .option('--check', 'print what is still missing, and exit with status 1 until the exercise is solved')
+    .option('--task', 'print the task, and leave the lab as it is')
+    .option('--solution', 'print a solution')
+    .option('--force', "do not prompt before replacing a lab that is not an exercise's")
+    .option('--subnet <a.b.c>', "first three bytes of the hosts' network")
+    .action(async (nameOrFile: string | undefined, o: Flags) => {
+      const { exercise } = await import('../../lab/index.js')
+      const { DOCKER_HOST, SHOAL_HOST, DOCKER_CONTEXT } = process.env
+      const overrides = Object.entries({ DOCKER_HOST, SHOAL_HOST, DOCKER_CONTEXT }).flatMap(([k, v]) => (v ? k : []))
+      const contexts = { ...labContexts, current: shoalContext, overrides }
+      if (!(await exercise(nameOrFile, o, terminal(o.force), contexts))) throw new Exit(1)
+    })
+}
