@@ -2,7 +2,7 @@ title: Connect two services with an overlay network
 
 task: |
   The service client runs on m1, and web on w1. They cannot reach each other:
-    shoal exec client.1 wget -T 3 -O - http://web/
+    shoal exec client.1 timeout 3 wget -q -O - http://web/
   An overlay network connects containers on different hosts without publishing a
   port. Its DNS knows the names of its services, so no address has to be written
   into a configuration.
@@ -34,10 +34,10 @@ checks:
       web: { networks: [back], replicas: 1+ }
   - goal: client gets the page from http://web/
     exec:
-      client: wget -q -T 3 -O /dev/null http://web/
+      client: timeout 3 wget -q -O /dev/null http://web/
 
 solution: |
   shoal network create --driver overlay back
   shoal service update --network-add back web
   shoal service update --network-add back client
-  shoal exec client.1 wget -T 3 -O - http://web/
+  shoal exec client.1 timeout 3 wget -q -O - http://web/

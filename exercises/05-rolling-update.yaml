@@ -39,6 +39,7 @@ checks:
       - { subject: web, message: 'localhost/web:2', missing: 'web was not updated to localhost/web:2 yet' }
       - { subject: web, message: 'localhost/web:broken', missing: 'web was not updated to localhost/web:broken after that' }
       - { subject: web, message: was rolled back, missing: web was not rolled back after that }
+    hint: Another update to version 2 is no rollback. If you have made one, repeat steps 2 and 3.
   - goal: Both replicas run version 2
     services:
       web: { original: true, image: 'localhost/web:2', replicas: 2 }

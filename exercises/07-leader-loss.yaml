@@ -30,6 +30,7 @@ checks:
       - { kind: election, message: ', after', missing: no other manager has become the leader yet }
       - { subject: web, message: was scaled, missing: web was not scaled after the election }
       - { kind: node, message: was rebooted, missing: no host was started again after that }
+    hint: If you have taken the steps in another order, repeat them, with another number of replicas.
   - goal: web runs 3 replicas or more
     services:
       web: { original: true, replicas: 3+ }

@@ -34,7 +34,7 @@ checks:
       - { between: [m3, 'm1,m2'], partition: true }
     timeline:
       - { kind: problem, subject: m3, missing: the swarm has not noticed the loss of m3 yet }
-      - { subject: web, message: was scaled, missing: web was not scaled after m3 was lost }
+      - { subject: web, message: was scaled, missing: 'web was not scaled after m3 was lost: if you did that earlier, scale it once more' }
     hint: Run the check before you repair the network. If you have, cut m3 off again.
   - goal: web runs 4 replicas or more
     services:

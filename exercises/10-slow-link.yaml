@@ -8,7 +8,8 @@ task: |
   1. Limit the link between the sites to 1mbit, and leave it so.
   2. Create a config named large, with 400 kB of any data, such as that of
      "head -c 400000 /dev/urandom". With "shoal lab watch" in a second terminal,
-     see whose commit index lags. Did your command have to wait for it?
+     see whose commit index lags. Did your command have to wait for it? Heartbeats
+     queue behind the data, so that manager may even miss its leader for a while.
   3. Keep the 3 replicas of the service web in site a, with a placement
      constraint. Each node has the label site. Leave m3 active for other services.
 

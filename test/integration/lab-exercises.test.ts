@@ -21,12 +21,12 @@ const env = { ...lab.env, DOCKER_HOST: '', PATH: `${dirname(SHOAL)}:${process.en
 const MISSING: Readonly<Record<string, string>> = {
   'init-and-join': 'no host is in a swarm',
   scaling: 'web has 1 replica, not 4',
-  'overlay-dns': "bad address 'web'",
+  'overlay-dns': 'in a task of client, this fails',
   secrets: 'db does not get the secret db_password',
   'rolling-update': 'web was not updated to localhost/web:2 yet',
   drain: 'w1 was not drained yet',
   'leader-loss': 'web has 1 replica, not 3 or more',
-  'quorum-loss': 'leader',
+  'quorum-loss': 'more than half of',
   partition: 'packets still pass from m1 to m3',
   'slow-link': 'the rate from m1 to m3 is not limited',
   locking: 'autolock is off',
@@ -39,9 +39,9 @@ const shell = (script: string): Promise<Result> => run('sh', ['-ec', script], { 
 async function waitUntilSolved(file: string): Promise<void> {
   const { checks } = readExercise(file, {}, () => {})
   const opened = Lab.open(lab.name, clock)
-  const { baseline, remembered } = readProgress(opened.plan)!
+  const { startMs, remembered } = readProgress(opened.plan)!
   for (const deadline = clock.monotonic() + SOLVED_WITHIN_MS; ; await clock.sleep(1000)) {
-    const results = await judge(checks, await observe(opened, baseline!), remembered)
+    const results = await judge(checks, await observe(opened, startMs!), remembered)
     if (results.every(({ missing }) => missing.length === 0)) return
     if (clock.monotonic() > deadline) throw new Error(resultLines(results).join('\n'))
   }
@@ -88,8 +88,9 @@ for (const [i, file] of builtInFiles().entries()) {
 
 test.serial('the check names a host that is off, and nothing is left of the lab', async (t) => {
   await lab.ok('kill', 'm1')
-  t.like(await lab.run('exercise', '--check'), { status: 1, stderr: '' })
-  t.regex((await lab.run('exercise', '--check')).stdout, /the swarm has no leader.*: m1 is off/)
+  const check = await lab.run('exercise', '--check')
+  t.like(check, { status: 1, stderr: '' })
+  t.regex(check.stdout, /the swarm has no leader.*: m1 is off/)
   await lab.ok('down')
   t.deepEqual(lab.kernelObjects(), [])
   t.is((await shell('shoal context ls --quiet')).stdout, 'default\n')

@@ -122,16 +122,16 @@ async function check(
     throw conflict('notPrepared', forStudent(`lab "${name}" ${why}; prepare it with: ${startCommand(start)}`, name))
   }
   if (file && file !== progress.file) refuse(`has the exercise ${progress.file}, not ${file}`, file)
-  const baseline = progress.baseline ?? refuse('was not prepared completely', progress.file)
+  const startMs = progress.startMs ?? refuse('was not prepared completely', progress.file)
   lab.requireRunning()
   const { checks } = await read(progress.file, terminal)
-  const results = await judge(checks, await observe(lab, baseline), progress.remembered)
+  const results = await judge(checks, await observe(lab, startMs), progress.remembered)
   const done = results.filter(({ missing }) => missing.length === 0).map((result) => result.check)
   const remembered = done.filter((c) => c.isRemembered).map((c) => c.goal)
   if (remembered.some((goal) => !progress.remembered.includes(goal)))
     await lab.exclusive(async () => {
       // The exercise may have been started again meanwhile.
-      if (readProgress(lab.plan)?.baseline?.timeMs === baseline.timeMs)
+      if (readProgress(lab.plan)?.startMs === startMs)
         await writeProgress(lab.plan, { ...progress, remembered })
     })
   const isSolved = done.length === checks.length

@@ -81,6 +81,7 @@ function findNode({ nodes }: SwarmState, name: string): NodeJson | undefined {
 }
 
 const readSwarm: Reader = (value) => {
+  if (value.entries().length === 0) return []
   const rule = readRules(value, SWARM_RULES)
   return [ofSwarm((context) => rule(context.swarm.cluster, 'the swarm', context))]
 }
@@ -157,8 +158,8 @@ const readTimeline: Reader = (value) => {
       missing: verbatim(missing),
     }
   })
-  const condition = ofSwarm(({ swarm, baseline }) => {
-    let afterMs = baseline.timeMs
+  const condition = ofSwarm(({ swarm, startMs }) => {
+    let afterMs = startMs
     for (const { kind, subject, message, missing } of events) {
       const times = swarm.timeline
         .filter((entry) => !entry.Problem?.Resolved && entry.Message.includes(message))

@@ -52,8 +52,6 @@ export function readExercise(path: string, env: NodeJS.ProcessEnv, warn: (text: 
   const [title, task] = [verbatim(required('title')), verbatim(required('task'))]
   const file = resolve(path)
   const lab = readExerciseLab(required('lab'), top['form-swarm'], dirname(file))
-  const checks = required('checks').list()
-  if (checks.length === 0) required('checks').at.fail('an exercise needs a check: add one, with "goal" and a condition')
   return {
     name: exerciseName(file),
     file,
@@ -61,7 +59,7 @@ export function readExercise(path: string, env: NodeJS.ProcessEnv, warn: (text: 
     task,
     lab,
     setup: top.setup ? verbatim(top.setup) : '',
-    checks: checks.map((check) => readCheck(check, lab)),
+    checks: readChecks(required('checks'), lab),
     solution: top.solution ? verbatim(top.solution) : '',
   }
 }
@@ -77,7 +75,18 @@ function readExerciseLab(value: Value, formSwarm: Value | undefined, dir: string
       keys.get(key)?.at.fail('this needs a swarm: remove it, or "form-swarm: false"')
   if (!swarm && lab.hosts.some((host) => host.labels))
     keys.get('hosts')!.at.fail('node labels need a swarm: remove them, or "form-swarm: false"')
-  return { ...lab, isolated: true, swarm }
+  return { ...lab, isolated: true, swarm, secrets: swarm ? lab.secrets : undefined }
+}
+
+function readChecks(value: Value, lab: LabFile): Check[] {
+  const checks: Check[] = []
+  for (const item of value.list()) {
+    const check = readCheck(item, lab)
+    if (checks.some(({ goal }) => goal === check.goal))
+      item.at.fail(`another check has the goal ${JSON.stringify(check.goal)}: reword one of them`)
+    checks.push(check)
+  }
+  return checks.length > 0 ? checks : value.at.fail('an exercise needs a check: add one, with "goal" and a condition')
 }
 
 function readCheck(value: Value, lab: LabFile): Check {

@@ -4,7 +4,7 @@ import { call } from '../api-client.js'
 import { directions } from '../faults.js'
 import type { Lab } from '../lab.js'
 import type { LabHost } from '../plan.js'
-import { type Baseline, type HostState, type LabState, type SwarmState, whyNoLeader } from './state.js'
+import { type HostState, type LabState, type SwarmState, whyNoLeader } from './state.js'
 
 const QUERY = { timeoutMs: 20_000 }
 
@@ -59,7 +59,7 @@ async function execIn(host: LabHost, containerId: string, command: string): Retu
   return { status: ExitCode, output: output ?? '' }
 }
 
-export async function observe(lab: Lab, baseline: Baseline): Promise<LabState> {
+export async function observe(lab: Lab, startMs: number): Promise<LabState> {
   const hosts = await Promise.all(lab.plan.hosts.map((host) => askHost(lab, host)))
   const faults = directions(lab.record.faults, lab.plan.hosts)
   // A student may have made a second swarm on a worker, and a leader that is cut off does not know it at once.
@@ -69,16 +69,7 @@ export async function observe(lab: Lab, baseline: Baseline): Promise<LabState> {
     .sort((a, b) => isPlanned(b) - isPlanned(a) || b.leaderTerm! - a.leaderTerm!)
   const isPartitioned = faults.some((fault) => fault.isPartitioned)
   const swarm = leader
-    ? await askLeader(leader.host).catch((e: Error) => `the leader ${leader.name} does not answer: ${e.message}`)
+    ? await askLeader(leader.host).catch((e: Error) => e.message.replace(/^GET \S+/, `${leader.name}:`))
     : whyNoLeader(hosts, isPartitioned)
-  return { hosts, faults, swarm, baseline, exec: (host, id, command) => execIn(lab.host(host), id, command) }
-}
-
-/** The swarm as it is now. */
-export async function takeBaseline(lab: Lab): Promise<Baseline> {
-  const timeMs = lab.clock.now()
-  const { swarm } = await observe(lab, { timeMs, ids: [] })
-  if (typeof swarm === 'string') return { timeMs, ids: [] }
-  const running = swarm.tasks.filter((task) => task.DesiredState === 'running')
-  return { timeMs, ids: [swarm.cluster, ...swarm.services, ...running].map(({ ID }) => ID) }
+  return { hosts, faults, swarm, startMs, exec: (host, id, command) => execIn(lab.host(host), id, command) }
 }

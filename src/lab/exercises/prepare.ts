@@ -10,7 +10,7 @@ import { SHOAL, SHOALD } from '../binaries.js'
 import type { Contexts, Terminal } from '../commands.js'
 import { Lab, requireRoot } from '../lab.js'
 import { checkKernelSupport } from '../links.js'
-import { labSocket, planSpec } from '../plan.js'
+import { type LabPlan, labSocket, planSpec } from '../plan.js'
 import { checkSubnet, freeSubnet } from '../preflight.js'
 import { lastLines } from '../processes.js'
 import { listSnapshots } from '../snapshots.js'
@@ -19,7 +19,6 @@ import { checkStacks } from '../workloads.js'
 import { exerciseName } from './catalog.js'
 import type { Exercise } from './file.js'
 import { createNextEngine } from './next-engine.js'
-import { takeBaseline } from './observe.js'
 import { type Progress, readProgress, writeProgress } from './progress.js'
 import { resetLab } from './reset.js'
 import { usesNextEngine, withLabName, withNextEngine } from './texts.js'
@@ -35,7 +34,7 @@ function usersPart({ plan }: Lab, progress: Progress | null): string | null {
   return parts.length > 0 ? `has ${parts.join(' and ')}` : null
 }
 
-async function runSetup({ setup, file }: Exercise, { plan }: Lab): Promise<void> {
+async function runSetup({ setup, file }: Exercise, plan: LabPlan): Promise<void> {
   const address = `unix://${labSocket(plan.name)}`
   const PATH = [dirname(SHOAL), process.env.PATH].join(delimiter)
   const env = { ...process.env, PATH, DOCKER_HOST: address, SHOAL_HOST: address, DOCKER_CONTEXT: undefined }
@@ -96,15 +95,21 @@ export async function prepare(
     return true
   }
   const isReused = old && previous && !own && (await old.exclusive(() => reuse(old, previous)))
-  if (!isReused) await old?.down()
-  const lab = isReused ? old : await createLab({ plan, links }, SHOALD, session, () => {})
+  if (!isReused) {
+    await old?.down()
+    let isFormed = false
+    await createLab({ plan, links }, SHOALD, session, () => {
+      isFormed = true
+    }).catch(async (e: unknown) => {
+      // A lab whose stack has failed stays, and is the exercise's.
+      if (isFormed) await writeProgress(plan, progress)
+      throw e
+    })
+  }
   await writeProgress(plan, progress)
   const context = contexts.create(name, labSocket(name))
   if (usesNextEngine(exercise)) createNextEngine(plan)
-  const before = await takeBaseline(lab)
-  if (exercise.setup) await runSetup(exercise, lab)
-  lab.reload()
-  const after = await takeBaseline(lab)
-  await writeProgress(plan, { ...progress, baseline: { ...after, ids: [...before.ids, ...after.ids] } })
+  if (exercise.setup) await runSetup(exercise, plan)
+  await writeProgress(plan, { ...progress, startMs: systemClock.now() })
   return context
 }

@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { replaceFile } from '../../common/durable-file.js'
 import type { LabPlan } from '../plan.js'
-import type { Baseline } from './state.js'
 
 const FORMAT = 1
 
@@ -12,8 +11,8 @@ export interface Progress {
   /** The names of the exercise's hosts and stacks. Any others are the user's. */
   readonly hosts: readonly string[]
   readonly stacks: readonly string[]
-  /** Absent until the setup has succeeded. */
-  readonly baseline?: Baseline
+  /** When the setup ended. Absent until it has succeeded. */
+  readonly startMs?: number
   /** Reached goals that stay so. */
   readonly remembered: readonly string[]
 }

@@ -39,10 +39,13 @@ export function readInspect(value: Value): Rule<object> {
   }
 }
 
-const readOriginal = (value: Value): Rule<{ readonly ID: string }> => {
+const isNew = ({ CreatedAt }: { readonly CreatedAt: string }, { startMs }: Context): boolean =>
+  Date.parse(CreatedAt) > startMs
+
+const readOriginal = (value: Value): Rule<{ readonly CreatedAt: string }> => {
   requireTrue(value)
-  return ({ ID }, name, { baseline }) =>
-    !baseline.ids.includes(ID) && `${name} was replaced by a new one: start the exercise again, and keep it`
+  return (object, name, context) =>
+    isNew(object, context) && `${name} was replaced by a new one: start the exercise again, and keep it`
 }
 
 export const SWARM_RULES: RuleReaders<SwarmState['cluster']> = {
@@ -179,7 +182,7 @@ export const SERVICE_RULES: RuleReaders<ServiceJson> = {
   'original-tasks'(value) {
     requireTrue(value)
     return (service, name, context) =>
-      runningTasks(service, context).some(({ task }) => !context.baseline.ids.includes(task.ID)) &&
+      runningTasks(service, context).some(({ task }) => isNew(task, context)) &&
       `tasks of ${name} were replaced: start the exercise again, and keep them running`
   },
   inspect: readInspect,

@@ -28,7 +28,7 @@ export interface DataJson {
 /** The answers of the leader. */
 export interface SwarmState {
   readonly cluster: {
-    readonly ID: string
+    readonly CreatedAt: string
     readonly Spec: { readonly EncryptionConfig?: { AutoLockManagers?: boolean } }
   }
   readonly nodes: readonly NodeJson[]
@@ -40,19 +40,13 @@ export interface SwarmState {
   readonly timeline: readonly TimelineEntryJson[]
 }
 
-/** The swarm when the exercise began. */
-export interface Baseline {
-  readonly timeMs: number
-  /** Of the swarm, its services and its running tasks. */
-  readonly ids: readonly string[]
-}
-
 export interface LabState {
   readonly hosts: readonly HostState[]
   readonly faults: readonly Direction[]
   /** A text says why the swarm does not answer. */
   readonly swarm: SwarmState | string
-  readonly baseline: Baseline
+  /** When the exercise's setup ended. */
+  readonly startMs: number
   /** Runs a shell command in a container of a host. */
   exec(host: string, containerId: string, command: string): Promise<{ status: number; output: string }>
 }
@@ -74,5 +68,7 @@ export function whyNoLeader(hosts: readonly HostState[], isPartitioned: boolean)
   if (causes.length === 0 && !hosts.some((host) => host.role === 'manager'))
     return hosts.some((host) => host.role) ? 'the swarm has no manager' : 'no host is in a swarm'
   if (isPartitioned) causes.push('the network is partitioned')
-  return `the swarm has no leader, which takes more than half of its managers${causes.length > 0 ? `: ${causes.join(', ')}` : ''}`
+  const managers = hosts.filter((host) => host.role === 'manager').map((host) => host.name)
+  const why = causes.join(', ') || `the remaining ones are ${managers.join(', ')}`
+  return `the swarm has no leader, which takes more than half of its managers: ${why}`
 }
