@@ -45,7 +45,15 @@ function stateOf({ hosts = { m1: 'up', w1: 'up' }, tasks, service, timeline = []
       ...(roleOf(ID) === 'manager' && { ManagerStatus: { Reachability: 'reachable' } }),
     })),
     services: tasks
-      ? [{ ID: 'web', CreatedAt: timeAt(0), Spec: { Name: 'web' }, ServiceStatus: { DesiredTasks: tasks.length }, ...service }]
+      ? [
+          {
+            ID: 'web',
+            CreatedAt: timeAt(0),
+            Spec: { Name: 'web' },
+            ServiceStatus: { DesiredTasks: tasks.length },
+            ...service,
+          },
+        ]
       : [],
     tasks: (tasks ?? []).map((NodeID, i) => ({
       CreatedAt: timeAt(i),
@@ -100,7 +108,8 @@ test('each mistake is reported with its place, value and remedy', (t) => {
     [withCheck('services: {}')]: 'checks[0].services: this is empty and checks nothing',
     [withCheck('swarm: {}')]: 'checks[0].swarm: this is empty and checks nothing',
     [withCheck('services: { web: { replica: 3 } }')]: 'web.replica: unknown key (did you mean replicas?)',
-    [withCheck('services: { web: { replicas: many } }')]: ':5:35: checks[0].services.web.replicas: invalid number "many"',
+    [withCheck('services: { web: { replicas: many } }')]:
+      ':5:35: checks[0].services.web.replicas: invalid number "many"',
     [withCheck('nodes: { m1: { role: boss } }')]: 'found "boss": use one of manager, worker',
     [withCheck('hosts: { m9: up }')]: 'the lab has no host "m9": use m1, w1',
     [withCheck('links: [{ between: [m1, x], partition: true }]')]: 'no host or site "x": use m1, w1',
@@ -200,7 +209,8 @@ test('the other conditions say what they have found', async (t) => {
     'links: [{ between: [m1, w1], rate: 2mbit }]': 'the rate from w1 to m1 is not limited',
     'exec: { web: test $A }': 'in a task of web, this fails: test $A (refused)',
   }
-  for (const [check, text] of Object.entries(expected)) t.is((await missing(read(withCheck(check)), state)).join(), text)
+  for (const [check, text] of Object.entries(expected))
+    t.is((await missing(read(withCheck(check)), state)).join(), text)
 })
 
 test('the lab commands of a text name the lab, unless that is the default', (t) => {

@@ -10,7 +10,16 @@ export function registerExercise(
   named: (verb: string, description: string) => Command,
   terminal: (force?: boolean) => commands.Terminal,
 ): void {
-  named('exercise', 'List the exercises, prepare a lab for one, or check the result')
+  const command = named('exercise', 'List the exercises, prepare a lab for one, or check the result')
+  // The list, and the texts of a named exercise, need no lab, whichever labs the machine has.
+  command.parent?.hook('preAction', (_, running) => {
+    if (running !== command) return
+    const { name = 'lab', check, task, solution } = command.opts<Partial<Flags>>()
+    const printsText = Boolean(task || solution)
+    const needsLab = check || (command.args.length > 0 ? !printsText : printsText)
+    if (!needsLab) command.setOptionValue('name', name)
+  })
+  command
     .argument('[name-or-file]')
     .option('--check', 'print what is still missing, and exit with status 1 until the exercise is solved')
     .option('--task', 'print the task, and leave the lab as it is')

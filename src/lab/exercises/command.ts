@@ -131,8 +131,7 @@ async function check(
   if (remembered.some((goal) => !progress.remembered.includes(goal)))
     await lab.exclusive(async () => {
       // The exercise may have been started again meanwhile.
-      if (readProgress(lab.plan)?.startMs === startMs)
-        await writeProgress(lab.plan, { ...progress, remembered })
+      if (readProgress(lab.plan)?.startMs === startMs) await writeProgress(lab.plan, { ...progress, remembered })
     })
   const isSolved = done.length === checks.length
   const files = builtInFiles()

@@ -11,8 +11,14 @@ const STEP = { timeoutMs: 30_000 }
 
 /** Whether a plan has only what a running lab can gain and lose. */
 const isPlain = (plan: LabPlan): boolean =>
-  !(plan.ipv6Only || plan.diskBytes || plan.simulated || plan.natSites?.length || plan.shared?.length) &&
-  !plan.hosts.some((host) => host.hasMappedAddress)
+  !(
+    plan.ipv6Only ||
+    plan.diskBytes ||
+    plan.simulated ||
+    plan.natSites?.length ||
+    plan.shared?.length ||
+    plan.images?.length
+  ) && !plan.hosts.some((host) => host.hasMappedAddress)
 
 /** Whether the user has written to a host's own directories. */
 function hasOwnFiles(host: LabHost): boolean {
