@@ -4,6 +4,7 @@ import { type Cli, type Command, collect, confirm, Exit, pairs, unsigned } from 
 import type { HostFlags } from '../host.js'
 import { currentLab, resolveLab } from './choice.js'
 import { labContexts } from './context.js'
+import { registerExercise } from './exercise.js'
 import { rerunOutsideExec } from './outside-exec.js'
 
 /** The lab is a file of its own beside the command's, and is only loaded when one of its commands runs. */
@@ -64,6 +65,7 @@ export function registerLab(parent: Command, cli: Cli): void {
   registerHosts(scope)
   registerFaults(scope)
   registerInspection(parent, scope)
+  registerExercise(scope.named, scope.terminal)
 }
 
 /** The engine of the current context, or the default one if that context is a lab's. */
