@@ -24,12 +24,10 @@ export interface ProblemDefinition {
   readonly isPast?: true
   /** Whether such a report is never followed by a message that calls it resolved. */
   readonly isNotice?: true
-  /**
-   * What the problem means. This text and the remedy are in Markdown. A reported problem has its own cause and remedy,
-   * with names and values.
-   */
+  /** What the problem means, in Markdown. A reported problem has its own cause and remedy, with names and values. */
   readonly meaning: string
-  readonly remedy: string
+  /** A remedy in Markdown, only where the manual has to say more than the reported one, or another page links to it. */
+  readonly remedy?: string
   /**
    * Whether every user sees this problem of the swarm or of a node. The swarm's others are about backup targets, alert
    * receivers and the like. Those of nodes can name the services, volumes or domains of any stack.
@@ -45,8 +43,6 @@ const DEFINITIONS = {
     severity: 'critical',
     meaning:
       "This manager has had no leader for 10 s. All other problems are then unknown, except for the managers' disks",
-    remedy:
-      'Start or reconnect the missing managers, or free space on them. If they are lost, and no other manager has a leader, run `shoal swarm recover`',
     isPublic: true,
   },
   commits_failing: {
@@ -54,8 +50,6 @@ const DEFINITIONS = {
     severity: 'critical',
     meaning:
       "The leader's disk is full and no other manager can take over, the quorum needs a manager with a full disk, or none of the leader's writes has succeeded for 10 s",
-    remedy:
-      "Free space as `shoal status` proposes: stopping, scaling down and removing work on a full disk. Check the managers' disks and load",
     isPublic: true,
   },
   power_failure: {
@@ -78,7 +72,6 @@ const DEFINITIONS = {
     subjects: ['swarm'],
     severity: 'warning',
     meaning: 'The failure of either manager would stop the cluster',
-    remedy: 'Add a third with `shoal node promote`, or demote one',
     isPublic: true,
   },
   ca_expiring: {
@@ -87,74 +80,61 @@ const DEFINITIONS = {
     criticalIf: 'at most 7 days are left',
     meaning:
       'The root CA expires within 30 days, has expired, or was replaced only after that. Nodes with an expired root cannot connect',
-    remedy:
-      'Run `shoal swarm ca --rotate`. If it has expired, [recover the swarm](../manual/recover.md#expired-certificates)',
   },
   ca_rotation_stalled: {
     subjects: ['swarm'],
     severity: 'warning',
     meaning:
       'Two minutes after `shoal swarm ca --rotate`, some nodes have no new certificate, so the old root is still trusted',
-    remedy: 'Start, unlock or remove these nodes. If they are ready, see the log of shoald on them',
   },
   alert_delivery_failed: {
     subjects: ['swarm'],
     severity: 'warning',
     meaning: 'The last message to a receiver has failed',
-    remedy: 'Check it with `shoal alert test`, or remove it and add it again',
   },
   maintenance_paused: {
     subjects: ['swarm'],
     severity: 'warning',
     meaning: 'An upgrade, rollback or reboot has stopped after a failure',
-    remedy: 'See `shoal swarm maintenance`. Correct the cause, and repeat the command',
   },
   swarm_locked: {
     subjects: ['swarm'],
     severity: 'critical',
     meaning: 'This manager has restarted with autolock',
-    remedy: 'Run `shoal swarm unlock`',
     onlyIn: 'hostStatus',
   },
   swarm_unavailable: {
     subjects: ['swarm'],
     severity: 'critical',
     meaning: "This host's manager or agent cannot run",
-    remedy: 'See the log of shoald on this host',
     onlyIn: 'hostStatus',
   },
   node_down: {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'Its state is not `ready`',
-    remedy: 'Check the host, its network and shoald. If it is lost, run `shoal node rm --force NODE`',
     isPublic: true,
   },
   node_rename_unconfirmed: {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'A worker reports a host name that another node has, or that a constraint selects',
-    remedy: 'If you have renamed it, run `shoal node update --label-add shoal.hostname=NAME NODE`',
   },
   node_report_rejected: {
     subjects: ['node'],
     severity: 'warning',
     meaning: "It reports another node's address or key, or more than 1 MiB about itself",
-    remedy:
-      'If that node is gone, remove it and restart shoald on this one. For the size, remove unused volumes or long labels',
     isPublic: true,
   },
   node_duplicated: {
     subjects: ['node'],
     severity: 'critical',
     meaning: 'Several hosts use its identity, as after cloning a virtual machine',
-    remedy: 'On the clone, run `shoal swarm leave --force` and join again. Then restart shoald on the original',
   },
   clock_skew: {
     subjects: ['node'],
     severity: 'warning',
     meaning: "Its clock differs from the leader's by five minutes or more",
-    remedy: 'Turn on time synchronization on both hosts, as with `timedatectl set-ntp true`',
   },
   manager_unreachable: {
     subjects: ['node'],
@@ -167,34 +147,29 @@ const DEFINITIONS = {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'It was promoted, but has not joined the other managers. That normally takes a few seconds',
-    remedy: 'Open its port 2377 to the managers, or demote it',
   },
   manager_stopped: {
     subjects: ['node'],
     severity: 'critical',
     meaning: 'A manager has stopped because it cannot write its Raft log',
-    remedy: 'Free at least 64 MiB in its data root, or repair the disk',
     onlyIn: 'alerts',
   },
   manager_address_changed: {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'The only manager has a new address, and workers do not know it',
-    remedy: 'On each worker, run `shoal node update --manager ADDRESS self`',
     isPublic: true,
   },
   address_missing: {
     subjects: ['node'],
     severity: 'critical',
     meaning: 'One of its addresses is on no interface any more',
-    remedy: 'Restore the address, or run `shoal node update --advertise-addr ADDRESS self` there',
     isPublic: true,
   },
   data_path_broken: {
     subjects: ['node', 'swarm'],
     severity: 'critical',
     meaning: 'Ready nodes cannot exchange overlay traffic',
-    remedy: 'Open the UDP ports between them. `shoal network doctor` finds the cause',
     isPublic: true,
   },
   data_path_unavailable: {
@@ -202,72 +177,59 @@ const DEFINITIONS = {
     severity: 'critical',
     meaning:
       'A ready node is outside the data path: its address is unusable or of another family than those of most nodes, it has no WireGuard keys, or it cannot set up a device, a tunnel or its firewall rules',
-    remedy:
-      'For an address, run `shoal node update --data-path-addr ADDRESS self` there. Otherwise correct what the cause names',
   },
   routes_diverted: {
     subjects: ['node'],
     severity: 'critical',
     meaning: "It routes packets for its own containers to another interface, as with a VPN's exit node",
-    remedy: 'Turn off the exit node, or add the `ip rule` that the message gives',
   },
   memory_pressure: {
     subjects: ['node'],
     severity: 'warning',
     meaning:
       'It has run out of memory, or its tasks have [stalled](pressure.md#problems) for lack of it. The problem names the service that grew',
-    remedy: 'Limit the memory of that service, or add memory or a node',
   },
   cpu_pressure: {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'For five minutes, its tasks have waited for a CPU at least half of the time',
-    remedy: 'Limit the CPUs of the named service, or add CPUs or a node',
   },
   io_pressure: {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'For five minutes, all its busy tasks have waited for the disk at least half of the time',
-    remedy: 'Move the named service to another node, or use a faster disk',
   },
   pid_pressure: {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'Its containers have nine tenths of the processes and threads that they can have',
-    remedy: 'Limit the processes of the named service',
   },
   disk_nearly_full: {
     subjects: ['node'],
     severity: 'warning',
     meaning: "Its disk's space or inodes have reached `disk-warning-threshold`, by default 85 %",
-    remedy: 'Free space as `shoal status` proposes: it names what takes the space',
     isPublic: true,
   },
   disk_unwritable: {
     subjects: ['node'],
     severity: 'critical',
     meaning: 'Its disk is full or read-only, so it gets no new tasks',
-    remedy: 'Free space, or repair the file system and mount it read-write',
     isPublic: true,
   },
   reboot_required: {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'It has required a reboot for a week',
-    remedy: 'Run `shoal swarm reboot NODE`',
   },
   migration_unfinished: {
     subjects: ['node'],
     severity: 'critical',
     meaning: 'The switch from Docker has begun there and has not finished',
-    remedy:
-      'Repeat `shoal migrate swarm switch` there, or revert. If the host is lost and you stay with Shoal, remove the node, and the labels `com.docker.swarm.imported-slots.*` of the others',
   },
   access_listener_failed: {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'The manager cannot listen for users',
-    remedy: 'Free the port, or run `shoal access enable --port PORT`',
     isPublic: true,
   },
   tasks_missing: {
@@ -276,16 +238,14 @@ const DEFINITIONS = {
     criticalIf: 'no task runs, unless the service is a job',
     isOutage: true,
     meaning: "Fewer tasks run than should, or a job's task cannot start",
-    remedy: 'See `shoal service explain SERVICE`',
   },
   crash_loop: {
     subjects: ['service'],
     severity: 'warning',
     criticalIf: 'every replica is down or in the loop, unless the service is a job',
     isOutage: true,
-    meaning: 'Three tasks of one replica have exited in a row, each within ten minutes',
-    remedy:
-      'See `shoal service logs SERVICE`. If a recent change is the likely cause, `shoal status` names the rollback',
+    meaning:
+      'Three tasks of one replica have exited in a row, each within ten minutes. Those whose host went down do not count',
   },
   task_not_ready: {
     subjects: ['service'],
@@ -293,62 +253,52 @@ const DEFINITIONS = {
     criticalIf: 'no task is ready',
     isOutage: true,
     meaning: 'A running task fails its health check, and is not replaced because of `shoal.health=readiness`',
-    remedy: 'See `shoal service logs SERVICE`. `shoal service restart SERVICE.SLOT` replaces it',
   },
   stop_blocked: {
     subjects: ['service', 'volume'],
     severity: 'warning',
     meaning: 'An update, a drain or a move has waited for five minutes because of `shoal.min-available`',
-    remedy: 'Bring back the missing replicas, or lower the label',
   },
   apart_from_stack: {
     subjects: ['service'],
     severity: 'warning',
     meaning: 'It runs on another node than a service that [sees only its own node](placement.md#stack-affinity)',
-    remedy: 'Move its data or change its constraints, or give it the label `shoal.placement.with-stack=false`',
   },
   would_not_survive: {
     subjects: ['service'],
     severity: 'warning',
     meaning: 'It has the label `shoal.survive=host`, and would need an operator if a certain host failed now',
-    remedy: '`shoal node what-if` shows each reason with its remedy',
   },
   process_oom_killed: {
     subjects: ['service', 'container'],
     severity: 'warning',
     meaning: 'Within the last hour, the kernel has killed a process of a running container for lack of memory',
-    remedy: 'Look for a memory leak, or raise the limit',
   },
   memory_growing: {
     subjects: ['service', 'container'],
     severity: 'warning',
     meaning:
       "A container's memory [grows steadily](pressure.md#problems), and will reach its limit or use up the node's",
-    remedy: 'Look for a memory leak, or raise the limit',
   },
   memory_limit_reached: {
     subjects: ['service', 'container'],
     severity: 'warning',
     meaning: 'A container has stalled at its memory limit for 30 s',
-    remedy: 'Look for a memory leak, or raise the limit',
   },
   pids_limit_reached: {
     subjects: ['service', 'container'],
     severity: 'warning',
     meaning: 'Within the last 15 minutes, a container has failed to start a process or thread at its limit',
-    remedy: 'Look for a fork loop or a thread leak, or raise the limit',
   },
   task_paused: {
     subjects: ['service'],
     severity: 'critical',
     meaning: "A task's container has been paused for 10 s, and not by a backup. It gets no requests",
-    remedy: 'Run `shoal unpause CONTAINER` on its node',
   },
   update_paused: {
     subjects: ['service'],
     severity: 'warning',
     meaning: 'An update or a rollback has failed',
-    remedy: 'Correct the service, or run the rollback that `shoal status` names',
   },
   image_available: {
     subjects: ['stack'],
@@ -356,7 +306,6 @@ const DEFINITIONS = {
     isPast: true,
     isNotice: true,
     meaning: 'The tag of an image of a project with [`updates: notify`](updates.md) has moved. It is one message',
-    remedy: 'In the project, run `shoal deploy --pull`. The message adds `--rehearse` if the project can be rehearsed',
     onlyIn: 'alerts',
   },
   image_updated: {
@@ -365,7 +314,6 @@ const DEFINITIONS = {
     isPast: true,
     isNotice: true,
     meaning: 'A [scheduled update](updates.md#scheduled-updates) has succeeded. It is one message',
-    remedy: 'None is needed. `shoal stack history STACK` shows the change',
     onlyIn: 'alerts',
   },
   image_update_failed: {
@@ -375,7 +323,6 @@ const DEFINITIONS = {
     isNotice: true,
     meaning:
       'A [scheduled update](updates.md#scheduled-updates) has failed or was skipped, or the checks of a tag have failed for a day. It is one message',
-    remedy: 'The message has the cause. `shoal timeline --logs --stack STACK` has the logs of failed tasks',
     onlyIn: 'alerts',
   },
   deploy_stopped: {
@@ -384,7 +331,6 @@ const DEFINITIONS = {
     isPast: true,
     meaning:
       'A project was deployed while it was [stopped](project-commands.md#a-stopped-project), and is still stopped 15 minutes later. It is one message',
-    remedy: 'If that was not intended, run `shoal compose start` in the project',
     onlyIn: 'alerts',
   },
   deploy_removed: {
@@ -393,7 +339,6 @@ const DEFINITIONS = {
     isPast: true,
     meaning:
       "A deploy or rollback has [removed](project-record.md#removals) a project's backups, standby, domain, access rule or mount of data. It is one message",
-    remedy: 'If that was not intended, run `shoal stack rollback STACK`',
     onlyIn: 'alerts',
   },
   deploy_failed: {
@@ -401,7 +346,6 @@ const DEFINITIONS = {
     severity: 'warning',
     isPast: true,
     meaning: 'A deploy has failed, and a rollback has followed. It is one message, sent when the rollback has ended',
-    remedy: 'See `shoal timeline --logs --stack STACK`. Correct the cause, and deploy again',
     onlyIn: 'alerts',
   },
   release_failing: {
@@ -409,68 +353,57 @@ const DEFINITIONS = {
     severity: 'critical',
     meaning:
       'Its current version [fails clearly more requests](release-errors.md) than earlier ones, or than its `shoal.domain.max-error-rate` allows',
-    remedy: 'See `shoal service logs SERVICE`. Then correct the service, or run the rollback that `shoal status` names',
   },
   update_blocked: {
     subjects: ['service'],
     severity: 'warning',
     meaning: 'An update cannot continue, for example because its new tasks fit on no node',
-    remedy: 'See `shoal service explain SERVICE`',
   },
   job_failed: {
     subjects: ['service'],
     severity: 'warning',
     meaning: 'The last scheduled run failed or was missed, or a task of another job failed and is not restarted',
-    remedy: 'See `shoal service logs SERVICE`. `shoal service restart SERVICE` runs it again',
   },
   job_blocked: {
     subjects: ['service'],
     severity: 'warning',
     meaning: 'A run of a scheduled job does not end, so later runs are skipped or wait, or keep replacing each other',
-    remedy: '`shoal service restart SERVICE` replaces the run. The label `shoal.job.timeout` limits each run',
   },
   published_port_in_use: {
     subjects: ['service'],
     severity: 'critical',
     meaning: 'On some nodes, another program has one of its published ports',
-    remedy: 'Stop the program that `shoal network doctor` names, or publish another port',
   },
   autoscale_at_maximum: {
     subjects: ['service'],
     severity: 'warning',
     meaning: 'It has needed more than its maximum of replicas for five minutes',
-    remedy: 'Raise `max` in the label `shoal.autoscale`',
   },
   label_ignored: {
     subjects: ['service', 'network', 'volume'],
     severity: 'warning',
     meaning: "One of Shoal's labels is misplaced or misspelt, or has a wrong or ambiguous value",
-    remedy: 'Correct the label as the message says',
   },
   container_restarting: {
     subjects: ['container'],
     severity: 'critical',
     meaning: 'A container that is not a task has been restarting for 10 s',
-    remedy: 'See `shoal logs CONTAINER` on its host, or stop it',
   },
   container_unhealthy: {
     subjects: ['container'],
     severity: 'critical',
     meaning: 'A container that is not a task has been unhealthy for 10 s',
-    remedy: 'See `State.Health` in `shoal inspect CONTAINER` on its host',
   },
   container_dead: {
     subjects: ['container'],
     severity: 'warning',
     meaning: 'On a host without a cluster, a container has the state `dead`',
-    remedy: 'Run `shoal rm --force CONTAINER`',
     onlyIn: 'hostStatus',
   },
   network_nearly_full: {
     subjects: ['network'],
     severity: 'warning',
     meaning: 'More than 90 % of its addresses are in use',
-    remedy: 'Enlarge it with `shoal network resize`',
   },
   gateway_missing: {
     subjects: ['swarm'],
@@ -478,21 +411,18 @@ const DEFINITIONS = {
     criticalIf: 'a service has a domain',
     meaning:
       'Domains are not served: the gateway is not enabled, waits for a published port, or no node meets its constraints',
-    remedy: 'Run `shoal gateway enable`, or see the constraints in `shoal gateway inspect`',
     isPublic: true,
   },
   gateway_not_serving: {
     subjects: ['node'],
     severity: 'critical',
     meaning: 'A gateway does not serve, for example because HAProxy is missing or a port is in use',
-    remedy: 'Correct the cause that `shoal gateway ls` shows, or take its address out of DNS',
     isPublic: true,
   },
   gateway_address_missing: {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'A gateway has no known public address, so the [address job](address-jobs.md) does not publish it',
-    remedy: 'Give the node the label `shoal.public-address`',
     isPublic: true,
   },
   address_job_failed: {
@@ -501,42 +431,35 @@ const DEFINITIONS = {
     criticalIf: 'it has an address to withdraw',
     meaning:
       'An [address job](address-jobs.md) has failed, timed out or found no node. It is retried until it succeeds',
-    remedy: 'See `shoal service logs`. If a gateway is down, remove its address by hand meanwhile',
   },
   gateway_node_unconfirmed: {
     subjects: ['node'],
     severity: 'warning',
     meaning: "A worker meets the gateway's constraints by its own report, but did not when they were set",
-    remedy: 'If it is meant to get the private keys, repeat `shoal gateway enable` with the same `--constraint`',
     isPublic: true,
   },
   gateway_cannot_hold: {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'It ignores `shoal.domain.hold`, since its Shoal is older or its HAProxy was built without Lua',
-    remedy: "Upgrade Shoal there, or install the distribution's HAProxy",
   },
   dns_credentials_failed: {
     subjects: ['swarm'],
     severity: 'warning',
     meaning:
-      "lego cannot create a record with the new version of the DNS provider's secret, so renewals by DNS-01 will fail",
-    remedy:
-      'Correct it with `shoal secret update`, or run `shoal secret rollback`. The test is repeated every ten minutes',
+      "lego cannot create a record with the new version of the DNS provider's secret, so renewals by DNS-01 will fail. The test is repeated every ten minutes",
   },
   lego_unusable: {
     subjects: ['node'],
     severity: 'warning',
     meaning:
       'A manager lacks lego or the DNS provider, so it cannot order certificates by DNS-01 when it is the leader',
-    remedy: 'Install the same lego on all managers',
   },
   domain_label_invalid: {
     subjects: ['service'],
     severity: 'warning',
     criticalIf: 'a domain is not served',
     meaning: 'One of its domains is not served, or its error page is not used',
-    remedy: 'Correct the label, secret or config that the message names',
   },
   domain_failing: {
     subjects: ['domain'],
@@ -544,40 +467,34 @@ const DEFINITIONS = {
     isOutage: true,
     meaning:
       'A quarter or more of its responses have a status 5xx, it answers no request, its `shoal.domain.check` fails, or a [hold](holds.md) lasts over 15 s',
-    remedy: "Check that the service listens on 0.0.0.0 and the route's port. See `shoal service logs SERVICE`",
   },
   domain_dns_stale: {
     subjects: ['domain'],
     severity: 'critical',
     isOutage: true,
     meaning: 'It used to resolve to a gateway, and now [resolves only to former gateways](gateway.md#dns-records)',
-    remedy: 'Point its DNS records to a gateway that `shoal gateway ls` shows',
   },
   certificate_failed: {
     subjects: ['domain'],
     severity: 'warning',
     criticalIf: 'the domain has no certificate',
     meaning: 'It gets no certificate, or no new one',
-    remedy: 'See `shoal domain explain NAME`. Check its DNS records and port 80',
   },
   certificate_expiring: {
     subjects: ['domain'],
     severity: 'warning',
     criticalIf: 'it has expired',
     meaning: 'Its certificate is about to expire, or has expired',
-    remedy: 'See `shoal domain explain NAME`. Replace your own certificate with `shoal secret update`',
   },
   user_expiring: {
     subjects: ['user'],
     severity: 'warning',
     meaning: 'The user expires within 14 days, or has expired',
-    remedy: 'Run `shoal user update NAME --expires 90d`, or remove the user',
   },
   user_disabled: {
     subjects: ['user'],
     severity: 'warning',
     meaning: 'A restore of the swarm has disabled the user',
-    remedy: 'Run `shoal user update NAME --enable`, or remove the user',
   },
   volume_unavailable: {
     subjects: ['volume'],
@@ -590,26 +507,22 @@ const DEFINITIONS = {
     subjects: ['volume'],
     severity: 'critical',
     meaning: 'A task has moved to another node, and its data has not',
-    remedy: 'Choose the data to keep with `shoal volume adopt VOLUME NODE`. Label a cache `shoal.home=none`',
   },
   volume_unknown_copy: {
     subjects: ['volume'],
     severity: 'warning',
     meaning: 'A node has data of it that tasks do not use, from another swarm or from before a swarm restore',
-    remedy: 'Replace the present data with that by `shoal volume adopt VOLUME NODE`, or remove the volume on that node',
   },
   volume_without_home: {
     subjects: ['volume'],
     severity: 'warning',
     meaning: 'It lacks the home that its label asks for',
-    remedy: 'Correct the cause that the message names. If several nodes have it, run `shoal volume adopt VOLUME NODE`',
   },
   volume_nearly_full: {
     subjects: ['volume'],
     severity: 'warning',
     criticalIf: '95 % are used',
     meaning: '80 % of its `shoal.size` are used, or 80 % of the space for its metadata, which cannot grow',
-    remedy: 'Raise the label, or delete files',
   },
   volume_slow: {
     subjects: ['volume'],
@@ -624,13 +537,11 @@ const DEFINITIONS = {
     severity: 'warning',
     meaning:
       "The volume of a project's path has other files than the stack's revision, as after a restore or a failover",
-    remedy: "Run `shoal deploy` in the project's directory",
   },
   restore_points_missing: {
     subjects: ['volume'],
     severity: 'warning',
     meaning: 'It has `shoal.restore-points`, but gets no new ones: it is 78 % full, or the last snapshot has failed',
-    remedy: 'Raise its size with `shoal protect --size` or the label `shoal.size`, or delete files',
   },
   volume_not_reserved: {
     subjects: ['volume'],
@@ -644,20 +555,16 @@ const DEFINITIONS = {
     subjects: ['volume'],
     severity: 'critical',
     meaning: 'The file system of a volume with `shoal.size` does not mount, or has become read-only',
-    remedy:
-      'See `dmesg` on its host. If it is damaged, run `shoal volume restore VOLUME`, which loses the writes since the backup',
   },
   volume_size_mismatch: {
     subjects: ['volume'],
     severity: 'warning',
     meaning: 'It does not have the size in its `shoal.size`: it has to be converted, or could not grow',
-    remedy: 'Convert it with `shoal volume move VOLUME NODE`, also to its own node, or free space on the host',
   },
   volume_group_mismatch: {
     subjects: ['volume'],
     severity: 'warning',
     meaning: 'It is not in the group that its `shoal.group` names, or the members of a group disagree on a label',
-    remedy: 'Convert it with `shoal volume move VOLUME NODE`, or give all members the same labels',
   },
   operation_overdue: {
     subjects: ['stack', 'volume'],
@@ -665,28 +572,23 @@ const DEFINITIONS = {
     criticalIf: 'the stack is closed to clients',
     meaning:
       'A stage of a rehearsed deploy, a scheduled update or a scheduled backup has passed its [deadline](rehearsals.md#deadlines)',
-    remedy: 'The message names the stage, and the command that ends it, such as `shoal stack cancel --force STACK`',
   },
   data_release_mismatch: {
     subjects: ['stack'],
     severity: 'warning',
     meaning:
       'A project runs on the [data of another release](project-rollbacks.md#data-of-another-release), as after a failover or the rollback of a failed deploy, or a job has failed on its data in a rolling update. Its scheduled updates wait',
-    remedy:
-      'Deploy a release that fits the data, or accept the present one with `shoal deploy --keep-data`. With a restore point, `shoal status` also names the rollback with data',
   },
   undo_failed: {
     subjects: ['stack'],
     severity: 'critical',
     meaning:
       'A rehearsed deploy has failed, and its data [cannot be restored](rehearsals.md#if-the-data-cannot-be-restored). The stack stays closed',
-    remedy: 'Restore a backup, or accept the data as it is with `shoal stack rollback --keep-data STACK`',
   },
   copy_incomplete: {
     subjects: ['stack'],
     severity: 'warning',
     meaning: 'A [sealed copy](copies.md) has no services, or its removal cannot go on',
-    remedy: 'Deploy it again with `--copy-of`, or remove it with `shoal stack rm --volumes STACK`',
   },
   project_node_missing: {
     subjects: ['stack'],
@@ -700,88 +602,73 @@ const DEFINITIONS = {
     subjects: ['stack'],
     severity: 'warning',
     meaning: "A project's [stored variables](env.md) differ from those that it runs with, so a deploy is due",
-    remedy: "Run `shoal deploy` in the project's directory, or set the running values again with `shoal env set`",
   },
   protection_pending: {
     subjects: ['stack'],
     severity: 'warning',
     meaning:
       "A project's standby or automatic failover has [waited for hosts](protect.md#what-the-swarm-needs), and now waits for a deploy",
-    remedy: "Run `shoal deploy` in the project's directory",
   },
   protection_lost: {
     subjects: ['volume'],
     severity: 'critical',
     meaning:
       'It has less [protection](failover.md#protection) than its labels ask for: it has no usable standby, or would not fail over automatically',
-    remedy: 'Correct the cause that the message names. The other problems of its incident have the details',
   },
   standby_behind: {
     subjects: ['volume'],
     severity: 'warning',
     meaning:
       'Its [standby](standby.md) is down, cannot get its first snapshot, has none from the last minute and the last three intervals, or is too far behind for an automatic failover',
-    remedy: 'Correct the cause that the message names. Until then, a failover loses more',
   },
   standby_missing: {
     subjects: ['volume'],
     severity: 'warning',
     meaning: 'No node can be its standby, or the standby could not run its tasks',
-    remedy: 'Correct the cause that the message names, add a node, or remove the label `shoal.standby`',
   },
   volume_failed_over: {
     isPast: true,
     subjects: ['volume'],
     severity: 'critical',
     meaning: 'Its standby has taken over in the last 15 minutes. The message has the bound on the lost writes',
-    remedy: "Check the application's data. The old home keeps its copy until `shoal volume prune --retired`",
   },
   volume_deleted: {
     isPast: true,
     subjects: ['volume'],
     severity: 'warning',
     meaning: 'A volume that had backups, restore points or a standby was deleted. It is one message',
-    remedy:
-      'If that was not intended, deploy its stack again, and [restore](backups.md#restore-a-volume) its last backup',
     onlyIn: 'alerts',
   },
   volume_newer_copy: {
     subjects: ['volume'],
     severity: 'warning',
     meaning: "A worker that is not its home reports a newer copy. Tasks go on using the home's",
-    remedy:
-      'Choose a copy with `shoal volume adopt VOLUME NODE`. Unless the managers have lost state, suspect that worker',
   },
   failover_unarmed: {
     subjects: ['volume'],
     severity: 'warning',
     meaning: 'It has `shoal.failover.max-loss`, but would not fail over now',
-    remedy: 'Correct [the cause](failover.md#when-a-volume-is-armed) that the message names',
   },
   failover_not_lossless: {
     subjects: ['volume'],
     severity: 'warning',
     meaning:
-      'A failover could lose acknowledged writes: its standby has been too slow for [writes to wait](failover.md#lossless-failover) for five minutes in all, or has not heard a gateway for a minute',
-    remedy: 'Correct the cause that the message names. It ends ten minutes after the standby was last too slow',
+      'A failover could lose acknowledged writes: its standby has been too slow for [writes to wait](failover.md#lossless-failover) for five minutes in all, or has not heard a gateway for a minute. It ends ten minutes after the standby was last too slow',
   },
   failover_refused: {
     subjects: ['volume'],
     severity: 'critical',
     meaning: 'Its home has failed, and the standby does not take over, usually because it may lack too many writes',
-    remedy: 'Start the home, which loses nothing, or accept the loss with `shoal volume failover VOLUME`',
   },
   backup_failed: {
     subjects: ['volume', 'swarm'],
     severity: 'warning',
     meaning: 'The last backup has failed',
-    remedy: 'Correct the cause, then run `shoal backup run`',
   },
   backup_overdue: {
     subjects: ['volume', 'swarm'],
     severity: 'warning',
     meaning: 'A scheduled backup is 15 minutes late',
-    remedy: 'See what is still in progress with `shoal backup runs`',
   },
   backup_downtime: {
     subjects: ['service'],
@@ -790,19 +677,16 @@ const DEFINITIONS = {
     isOutage: true,
     meaning:
       'A backup has kept a task paused, stopped or starting for a minute longer than `shoal.backup.max-pause`, or than three times its last pause',
-    remedy: 'Run `shoal backup cancel VOLUME`. If the backup has ended, see `shoal service logs SERVICE`',
   },
   backup_blocked: {
     subjects: ['volume'],
     severity: 'warning',
     meaning: 'A backup has waited for five minutes, since its pause would take a service below `shoal.min-available`',
-    remedy: 'Bring back the missing replicas, or run `shoal backup run --force VOLUME`',
   },
   backup_misconfigured: {
     subjects: ['volume', 'swarm'],
     severity: 'warning',
     meaning: 'A backup label is invalid, or there is no target to write to',
-    remedy: 'Correct the label, or run `shoal backup target add`',
   },
   backup_unconfirmed: {
     subjects: ['node'],
@@ -814,63 +698,52 @@ const DEFINITIONS = {
     subjects: ['volume', 'swarm'],
     severity: 'warning',
     meaning: 'A backup has succeeded, but old ones could not be removed',
-    remedy: 'Correct the cause, such as a lock or a missing permission, then run `shoal backup run`',
   },
   backup_damaged: {
     subjects: ['volume', 'swarm'],
     severity: 'warning',
     criticalIf: 'the latest backup may be affected',
     meaning: 'A backup target has lost or corrupted files. No backups expire in that repository until it is repaired',
-    remedy: 'Run `shoal backup repair`. Add `--remove-damaged` to remove the backups that cannot be repaired',
   },
   backup_lost: {
     subjects: ['volume'],
     severity: 'critical',
     meaning: 'All backups of a volume have disappeared from their target, or were removed because of damage',
-    remedy: 'Put the lost files back and run `shoal backup repair VOLUME`, or run `shoal backup run VOLUME`',
   },
   backup_verification_failed: {
     subjects: ['volume', 'swarm'],
     severity: 'warning',
     meaning: 'A backup has not passed its verification',
-    remedy: 'Correct the cause, or run `shoal backup repair` if the target is damaged. Then run `shoal backup verify`',
   },
   backup_shrunk: {
     subjects: ['volume'],
     severity: 'critical',
     meaning: 'A backup is much smaller than the one before it, which is now pinned',
-    remedy: 'If data was lost, restore the pinned backup. Otherwise run `shoal backup unpin VOLUME ID`',
   },
   backup_unreliable: {
     subjects: ['volume'],
     severity: 'warning',
     meaning: 'A backup has succeeded, but may lack data',
-    remedy: 'Correct the cause that the message names, then run `shoal backup run VOLUME`',
   },
   dump_failed: {
     subjects: ['volume'],
     severity: 'warning',
     meaning: "A group's last backup has its files, but the [dump](dumps.md) of a service has failed or shrunk",
-    remedy: 'Correct the cause that the message names, then run `shoal backup run VOLUME`',
   },
   image_backup_failed: {
     subjects: ['swarm'],
     severity: 'warning',
     meaning: 'An image that a service needs is not backed up',
-    remedy: 'Correct the cause, then run `shoal backup run`',
   },
   restore_failed: {
     subjects: ['volume'],
     severity: 'critical',
     meaning: "A restore has failed. After a failed restore command, the volume's tasks get no traffic",
-    remedy:
-      'Correct the cause, then repeat `shoal volume restore VOLUME`. To keep the present data, run `shoal backup cancel VOLUME`',
   },
   restore_waiting: {
     subjects: ['volume'],
     severity: 'critical',
     meaning: 'No node meets the placement of its services, or the restore command has not finished after two minutes',
-    remedy: 'Join or label a node. If the command hangs, run `shoal backup cancel VOLUME`',
   },
 } satisfies Record<string, ProblemDefinition>
 

@@ -1,4 +1,11 @@
-import { PROBLEM_KINDS, PROBLEMS, type ProblemKind, type SubjectType } from '../../../src/common/rules/problem-kinds.js'
+import {
+  PROBLEM_KINDS,
+  PROBLEMS,
+  type ProblemDefinition,
+  type ProblemKind,
+  type Severity,
+  type SubjectType,
+} from '../../../src/common/rules/problem-kinds.js'
 import { page } from './markdown.js'
 
 const TITLES: Record<SubjectType, string> = {
@@ -12,32 +19,33 @@ const TITLES: Record<SubjectType, string> = {
   volume: 'Volumes and backups',
   user: 'Users',
 }
-const ONLY_IN = { hostStatus: 'Only `shoal status` on the host itself reports it', alerts: 'Only alerts report it' }
+const SEVERITIES: Record<Severity, string> = { warning: 'Warning', critical: 'Critical' }
 
 function section(kind: ProblemKind): string[] {
-  const { subjects, meaning, remedy, onlyIn, severity, criticalIf } = PROBLEMS[kind]
+  const { subjects, meaning, remedy, severity, criticalIf } = PROBLEMS[kind]
   const sentences = [
+    `**${SEVERITIES[severity]}**${criticalIf ? `, or critical if ${criticalIf}` : ''}`,
     meaning,
     subjects.length > 1 && `The subject is a ${subjects.join(' or a ')}`,
-    onlyIn && ONLY_IN[onlyIn],
+    remedy,
   ]
-  return [
-    `### ${kind}`,
-    `${sentences.filter(Boolean).join('. ')}.`,
-    `**Severity:** ${severity}${criticalIf ? `; critical if ${criticalIf}` : ''}.`,
-    `**Remedy:** ${remedy}.`,
-  ]
+  return [`### ${kind}`, `${sentences.filter(Boolean).join('. ')}.`]
 }
+
+const sections = (isWanted: (problem: ProblemDefinition) => boolean): string[] =>
+  PROBLEM_KINDS.filter((kind) => isWanted(PROBLEMS[kind])).flatMap(section)
 
 export const problemsPage = (): string =>
   page('Problems', 'src/common/rules/problem-kinds.ts', [
-    '`shoal status`, alerts and metrics [report the same problems](../manual/monitoring.md). Each heading below is a kind: `Kind` in\n`shoal status --json`, `kind` in an alert, and the label of `shoal_problems`.',
+    '`shoal status`, alerts and metrics [report the same problems](../manual/monitoring.md). Each heading below is a kind: `Kind` in\n`shoal status --json`, `kind` in an alert, and the label of `shoal_problems`. `shoal status` and alerts give the remedy for each case.',
     ...Object.entries(TITLES).flatMap(([subject, title]) => [
       `## ${title}`,
-      ...PROBLEM_KINDS.filter((kind) => !PROBLEMS[kind].onlyIn && PROBLEMS[kind].subjects[0] === subject).flatMap(
-        section,
-      ),
+      ...sections(({ onlyIn, subjects }) => !onlyIn && subjects[0] === subject),
     ]),
     '## Problems without a metric',
-    ...PROBLEM_KINDS.filter((kind) => PROBLEMS[kind].onlyIn).flatMap(section),
+    'Only `shoal status` on the host itself reports these.',
+    ...sections(({ onlyIn }) => onlyIn === 'hostStatus'),
+    '## Alerts without a metric',
+    'Only alerts report these.',
+    ...sections(({ onlyIn }) => onlyIn === 'alerts'),
   ])
