@@ -148,7 +148,7 @@ export function progressFile(path: string): MigrationModules['progress'] {
       } catch (caught) {
         throw invalid(
           'damagedRecord',
-          `${path} is damaged (${(caught as Error).message}): see "Go back by hand" in docs/manual/from-docker.md`,
+          `${path} is damaged (${(caught as Error).message}): see "Reverting by hand" in docs/reference/migration.md`,
         )
       }
       if (progress.format !== PROGRESS_FORMAT)
