@@ -1,7 +1,6 @@
 import type * as grpc from '@grpc/grpc-js'
 import {
   Alerts,
-  type AnySpec,
   CA,
   Commits,
   Control,
@@ -704,18 +703,11 @@ class SwarmManager implements Manager {
   /** Before the start, this API exists too; its calls then say that the manager has not started. */
   #publicControl(): ControlApi {
     const at = (): ControlApi => this.#started().control
-    const checked = <R extends { readonly spec: AnySpec | null }>(request: R): R => {
-      if (this.#isCurrent && request.spec)
-        for (const admission of ADMISSIONS) admission.requireManagers?.(this.#store.view(), request.spec)
-      return request
-    }
     return {
       list: async (r) => at().list(r),
       get: async (r) => at().get(r),
-      create: async (r, caller) => {
-        return at().create(checked(r), caller)
-      },
-      update: async (r, caller) => at().update(checked(r), caller),
+      create: async (r, caller) => at().create(r, caller),
+      update: async (r, caller) => at().update(r, caller),
       remove: async (r, caller) => at().remove(r, caller),
       serviceStatuses: async (r) => at().serviceStatuses(r),
       attachNetwork: async (r) => at().attachNetwork(r),

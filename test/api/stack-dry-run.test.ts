@@ -117,7 +117,7 @@ test.serial('the route has the rights and quotas of a deploy', async (t) => {
   t.regex(message(await team.ask('ci', 'POST', DRY_RUN, body({ Mode: { Replicated: { Replicas: 2 } } }))), /quota/)
 })
 
-test('an older leader is asked by a method that it lacks, and never for a deploy', async (t) => {
+test('a leader that lacks a method is reported as too old, and a dry run never asks it for a deploy', async (t) => {
   const paths: string[] = []
   const link = {
     read: async (_: unknown, remote: (client: unknown) => Promise<unknown>) =>
@@ -135,6 +135,7 @@ test('an older leader is asked by a method that it lacks, and never for a deploy
     clock: systemClock,
     logger: nullLogger,
   }
-  t.is(await new StackHistory(modules as unknown as HistoryModules).dryRun(DeployRequest.create()), null)
+  const history = new StackHistory(modules as unknown as HistoryModules)
+  await t.throwsAsync(history.dryRun(DeployRequest.create()), { message: /the leader runs an older version/ })
   t.deepEqual(paths, [Stacks.DryRunDeploy.path])
 })

@@ -212,7 +212,6 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
       },
       async reserve(id) {
         const path = `/reserve?${new URLSearchParams({ name: adopt.name, ...(id !== undefined && { id }) })}`
-        // Nodes before 0.6.0 lack the route.
         const answer = await ask<{ IDs: string[] }>(node!.nodeId, 'POST', path, MEASURE_TIMEOUT_MS).catch(() => null)
         return answer?.IDs ?? null
       },

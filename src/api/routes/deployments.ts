@@ -158,8 +158,7 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
 
   app.post<P>('/shoal/stacks/:name/deployments/dry-run', large, async (http) => {
     const { request, found } = await readRequest(m, http)
-    const ofLeader = await stacks().dryRun(request)
-    return { Validated: ofLeader !== null, ...answerJson(ofLeader, found) }
+    return { Validated: true, ...answerJson(await stacks().dryRun(request), found) }
   })
 
   app.post<P>('/shoal/stacks/:name/update-safety', large, async (http) =>
@@ -183,12 +182,9 @@ const cancelOptions = (query: Query): Record<'isForced' | 'keepsData', boolean> 
 })
 
 /** Builds the answer to a deploy request. The plan of a project has all warnings, each with a code. */
-function answerJson(
-  response: DeployResponse | null,
-  found: readonly string[],
-): { Warnings: string[]; Plan?: PlanJson } {
-  const Warnings = [...(response?.warnings ?? []), ...found]
-  if (!response?.plan) return { Warnings }
+function answerJson(response: DeployResponse, found: readonly string[]): { Warnings: string[]; Plan?: PlanJson } {
+  const Warnings = [...response.warnings, ...found]
+  if (!response.plan) return { Warnings }
   const plan = JSON.parse(response.plan) as PlanJson
   const ofServices = Warnings.map((Message) => ({ Code: 'service', Message }) as const)
   return { Warnings, Plan: { ...plan, Warnings: [...plan.Warnings, ...ofServices] } }

@@ -151,7 +151,7 @@ const imageUser = (deployed: Service) => ({
   hasFailed: deployed.Condition?.State === 'failed',
 })
 
-/** Whether the tag has another digest, and the same image on the cluster's platforms. Managers before 0.7.0 cannot tell. */
+/** Whether the tag has another digest, and the same image on the cluster's platforms. */
 function isSameImage(
   { api, images }: StackDeploy,
   input: { stack: string; image: string; source: { reference: string }; compared: Map<string, Promise<boolean>> },

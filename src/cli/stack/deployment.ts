@@ -52,7 +52,7 @@ export async function startDeployment(
 
 /**
  * Fails and warns as `startDeployment` would, and changes nothing. The route is another one, so that an older daemon cannot take
- * it for a deploy. False if the daemon or the leader has no dry run.
+ * it for a deploy. False if the daemon has no dry run.
  */
 export async function dryRunDeployment(
   api: Api,

@@ -3,7 +3,6 @@ import type { Clock } from '../../common/index.js'
 import { isValidLogRetention, LOG_BUDGET_BYTES_MAX, LOG_BUDGET_BYTES_MIN } from '../../common/rules/log-retention.js'
 import { type ExternalCaClient, newJoinToken, prepareRootUpdate, rootDigest } from '../ca/index.js'
 import type { ClusterInit } from '../contract.js'
-import type { Admission } from '../feature/index.js'
 import { newUnlockKey } from '../keys/index.js'
 import {
   badSpec,
@@ -131,7 +130,6 @@ export class ClusterControl {
     private readonly store: Store,
     private readonly clock: Clock,
     private readonly external: ExternalCaClient | null,
-    private readonly admissions: readonly Admission[],
   ) {}
 
   async update(request: UpdateRequest): Promise<void> {
@@ -153,7 +151,6 @@ export class ClusterControl {
       const autoRebalance = spec.autoRebalance ?? cluster.spec?.autoRebalance ?? null
       const logRetentionSeconds = spec.logRetentionSeconds ?? cluster.spec?.logRetentionSeconds ?? null
       const logRetentionBytes = spec.logRetentionBytes ?? cluster.spec?.logRetentionBytes ?? null
-      for (const admission of this.admissions) admission.requireManagers?.(tx, request.spec!)
       const root = { ...cluster.rootCa, ...rootUpdate }
       const token = (): string => newJoinToken(root.cert)
       const next: Cluster = {

@@ -77,7 +77,7 @@ export class LeaderControl implements ControlApi {
     this.#secrets = new PayloadControl(store, 'secret', replaced, clock, admissions)
     this.#configs = new PayloadControl(store, 'config', replaced, clock, admissions)
     this.#nodes = new NodeControl(store, clock, raft, admissions)
-    this.#clusters = new ClusterControl(store, clock, modules.external ?? null, admissions)
+    this.#clusters = new ClusterControl(store, clock, modules.external ?? null)
     this.#attachments = new AttachmentControl(store, clock)
   }
 

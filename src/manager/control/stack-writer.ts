@@ -17,9 +17,6 @@ export function stackWriter(store: Store, clock: Clock, admissions: readonly Adm
   const update = ({ id, meta }: Service, service: ServiceSpec): UpdateRequest =>
     UpdateRequest.create({ id, version: meta!.version, spec: AnySpec.create({ service }) })
   return {
-    requireManagers(view, service) {
-      for (const admission of admissions) admission.requireManagers?.(view, AnySpec.create({ service }))
-    },
     createService: (tx, given, caller, planned) => services.createIn(tx, { id: newObjectId(), given }, caller, planned),
     updateService: (tx, service, spec, caller, planned) =>
       services.updateIn(tx, update(service, spec), caller, planned),

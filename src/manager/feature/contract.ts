@@ -3,7 +3,6 @@ import type { Duplex } from 'node:stream'
 import type * as grpc from '@grpc/grpc-js'
 import type { Dispatcher } from 'undici'
 import type {
-  AnySpec,
   Caller,
   Config,
   FindImageResponse,
@@ -37,8 +36,6 @@ export interface Feature<Api = unknown> {
 
 /** Checks of the control API, in the transaction that stores a change. A check refuses the change by throwing. */
 export interface Admission {
-  /** Refuses what an older manager would drop or ignore. Followers call it too, since the leader may be the older one. */
-  requireManagers?(view: ReadView, spec: AnySpec): void
   /** If a stored service fails in the same way and keeps its labels and mounts, the error is only a warning. */
   validateService?(tx: Transaction, change: ServiceChange): void
   /** Decides what is stored, after all features have validated the service. */

@@ -1,7 +1,7 @@
 import type * as grpc from '@grpc/grpc-js'
 import type { Method } from '#proto'
 import { callUnary, type Peer, peerOf, unary } from '../../common/grpc/index.js'
-import { conflict, isKind, ShoalError, unavailable } from '../../common/index.js'
+import { conflict, isKind, unavailable } from '../../common/index.js'
 import type { LeaderConnection } from './connection.js'
 
 /** How long the leader may take for a forwarded call, in ms. */
@@ -17,9 +17,6 @@ type ResponseOf<M> = M extends Method<infer _, infer S> ? S : never
 type Implementation<Service> = {
   readonly [K in keyof Service]: (request: RequestOf<Service[K]>) => Promise<ResponseOf<Service[K]>>
 }
-
-/** Whether a call has failed because the leader is too old to have its method. */
-export const isUnknownMethod = (e: unknown): boolean => e instanceof ShoalError && 'unknownMethod' in e.fields
 
 /** A gRPC service of unary methods that the leader serves, and that only managers may call. */
 export class LeaderCalls<Service extends object> {
@@ -59,9 +56,6 @@ export class LeaderCalls<Service extends object> {
       throw conflict(
         'managersTooOld',
         'the leader runs an older version of Shoal, which lacks this call: upgrade all managers',
-        {
-          unknownMethod: name,
-        },
       )
     }
   }

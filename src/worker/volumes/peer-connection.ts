@@ -9,8 +9,6 @@ import { dialPeer, type SwarmContext } from '../images/index.js'
 export const MOVE_PROTOCOL = 'shoal-volume/1'
 export const SNAPSHOT_PROTOCOL = 'shoal-snapshot/1'
 export const BARRIER_PROTOCOL = 'shoal-barrier/1'
-/** The header with which both sides name their framing. A node of 0.7.0 needs it. */
-const FRAMES_HEADER = 'shoal-frames'
 const CONNECT_TIMEOUT_MS = 15_000
 
 export interface PeerRequest extends FrameStreamOptions {
@@ -29,8 +27,7 @@ export const peerAddress = (host: string, port: number | null): string =>
 
 /** Answers another node's request for an upgrade. */
 export function acceptPeer({ headers }: IncomingMessage, connection: Duplex, options: FrameStreamOptions): FrameStream {
-  const accepted = `Upgrade: ${headers.upgrade}\r\n${FRAMES_HEADER}: 1\r\n`
-  connection.write(`HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\n${accepted}\r\n`)
+  connection.write(`HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${headers.upgrade}\r\n\r\n`)
   return new FrameStream(connection, options)
 }
 
@@ -52,13 +49,7 @@ export async function connectToPeer(
 }
 
 function upgrade(connection: Duplex, remote: PeerRequest): Promise<FrameStream> {
-  const headers = {
-    ...remote.headers,
-    host: 'node',
-    connection: 'Upgrade',
-    upgrade: remote.protocol,
-    [FRAMES_HEADER]: '1',
-  }
+  const headers = { ...remote.headers, host: 'node', connection: 'Upgrade', upgrade: remote.protocol }
   connection.on('error', () => connection.destroy())
   return new Promise((resolve, reject) => {
     request({ createConnection: () => connection, path: remote.path, headers })

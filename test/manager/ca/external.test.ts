@@ -1,5 +1,4 @@
 import { FEATURES } from '../../../src/common/rules/features.js'
-import { ADMISSIONS } from '../../../src/manager/features.js'
 import 'reflect-metadata'
 import { X509Certificate } from 'node:crypto'
 import { createServer } from 'node:https'
@@ -78,7 +77,7 @@ test('a root whose key is elsewhere: an external CA issues for it, also the way 
   } as const
   const identity = { key: me.key, cert: await signLeaf(own, me.csr, about), ca: own.cert }
   const external = new ExternalCaClient({ identity: () => identity, logger: nullLogger })
-  const control = new ClusterControl(store, systemClock, external, ADMISSIONS)
+  const control = new ClusterControl(store, systemClock, external)
   const rotate = async (change: Partial<CAConfig>): Promise<void> => {
     const { id, meta, spec } = cluster()
     const wanted = { ...spec!, ca: CAConfig.create({ ...spec!.ca, ...change }) }

@@ -19,7 +19,6 @@ import { ClusterControl } from '../../../src/manager/control/clusters.js'
 import { networkPolicyOf } from '../../../src/manager/dispatcher/network-policy.js'
 import { allowListWarnings } from '../../../src/manager/gateway/allow-warnings.js'
 import { keepsMetadataAccess, parseDeniedEgress, withFormerAdmins } from '../../../src/manager/objects/index.js'
-import { stackPolicy } from '../../../src/manager/stack-policy/feature.js'
 import { updateGrants } from '../../../src/manager/stack-policy/grants.js'
 import { DispatcherFixture, description, type FakeCall, task } from './fixture.js'
 
@@ -57,7 +56,7 @@ test('--deny-egress outlasts an update without it, and reaches nodes with its gr
   const update = async (ranges: string[] | null): Promise<void> => {
     const { id, meta } = d.store.view().cluster()!
     const spec = AnySpec.create({ cluster: ClusterSpec.create({ deniedEgress: ranges && { ranges } }) })
-    const control = new ClusterControl(d.store, d.clock, null, [stackPolicy.admission!])
+    const control = new ClusterControl(d.store, d.clock, null)
     await control.update(UpdateRequest.create({ id, version: meta!.version, spec }))
     await d.settle()
   }

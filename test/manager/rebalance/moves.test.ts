@@ -20,7 +20,6 @@ import {
   UpdateRequest,
 } from '#proto'
 import { ClusterControl } from '../../../src/manager/control/clusters.js'
-import { ADMISSIONS } from '../../../src/manager/features.js'
 import { isWanted } from '../../../src/manager/objects/index.js'
 import { STABLE_MS } from '../../../src/manager/rebalance/auto-rebalancer.js'
 import { RETRY_FAILED_MS } from '../../../src/manager/rebalance/candidates.js'
@@ -275,7 +274,7 @@ async function setAutoRebalance(c: TestCluster, autoRebalance: boolean | null): 
   await c.store.update((tx) => tx.update('cluster', { ...tx.cluster()!, rootCa: RootCA.create() }))
   const { id, meta, spec } = c.store.view().cluster()!
   const request = { id, version: meta!.version, spec: AnySpec.create({ cluster: { ...spec!, autoRebalance } }) }
-  await new ClusterControl(c.store, c.clock, null, ADMISSIONS).update(UpdateRequest.create(request))
+  await new ClusterControl(c.store, c.clock, null).update(UpdateRequest.create(request))
 }
 
 test('auto-rebalance is off by default, waits for stable nodes, and stays on through an update without it', async (t) => {

@@ -1,7 +1,6 @@
 // Table-driven tests of what the manager decides in a given state. No loop runs, so a case takes about a millisecond.
 
 import test from 'ava'
-import { AnySpec } from '#proto'
 import { ShoalError } from '../../../src/common/index.js'
 import type { Feature } from '../../../src/manager/feature/index.js'
 import type { ProblemRule } from '../../../src/manager/problems/index.js'
@@ -47,7 +46,6 @@ export const admissionOf =
     const next = tx.get('service', name)!
     const old = next.previousSpec && { ...next, spec: next.previousSpec }
     const otherServices = () => tx.list('service').filter(({ id }) => id !== name)
-    admission?.requireManagers?.(tx, AnySpec.create({ service: next.spec }))
     admission?.validateService?.(tx, { old, next, isRollback, caller: null, nowMs: NOW, otherServices })
     return admission?.serviceWarnings?.(tx, next).join('\n') ?? ''
   }

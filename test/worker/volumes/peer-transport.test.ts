@@ -53,9 +53,9 @@ function follow(transfer: Promise<unknown>) {
 }
 
 /** Starts a send, and resolves when its sender has started. */
-async function startSend(headers: Record<string, string> = {}) {
+async function startSend() {
   const [clock, target, sender] = [new FakeClock(), new ScriptedPeer(), fakeProcess()]
-  const upgrade = { url: '/volumes/copy', headers: { upgrade: MOVE_PROTOCOL, ...headers } } as IncomingMessage
+  const upgrade = { url: '/volumes/copy', headers: { upgrade: MOVE_PROTOCOL } } as IncomingMessage
   let connect = () => {}
   const server: PeerVolumeTransportModules['server'] = {
     listen: async () => 1,
@@ -83,7 +83,7 @@ async function startSend(headers: Record<string, string> = {}) {
 }
 
 test('before the final pass, a closed connection fails the send at once', async (t) => {
-  const { clock, target, sender, outcome } = await startSend({ 'shoal-frames': '1' })
+  const { clock, target, sender, outcome } = await startSend()
   target.send(frame(1, 'p'))
   await once(sender.stdin, 'data')
   target.close()
@@ -93,7 +93,7 @@ test('before the final pass, a closed connection fails the send at once', async 
 
 /** Starts a send that runs up to the output of its final pass. */
 async function sendFinalPass() {
-  const send = await startSend({ 'shoal-frames': '1' })
+  const send = await startSend()
   send.target.send(frame(1, 'f'))
   send.sender.stdout.write('files')
   await send.clock.settle()
@@ -102,7 +102,7 @@ async function sendFinalPass() {
 
 test("the source sends its end frame once its sender has succeeded, and succeeds with the target's", async (t) => {
   const { clock, target, sender, outcome } = await sendFinalPass()
-  const upgraded = Buffer.from(`${UPGRADED}shoal-frames: 1\r\n\r\n`)
+  const upgraded = Buffer.from(`${UPGRADED}\r\n`)
   t.deepEqual(target.take(), Buffer.concat([upgraded, frame(4, HEADER), frame(1, 'files')]))
   sender.exit()
   await clock.settle()
@@ -166,7 +166,7 @@ async function startReceive(t: ExecutionContext, response: Buffer | string) {
   const transport = new PeerVolumeTransport(modules as unknown as PeerVolumeTransportModules)
   const outcome = follow(transport.receive(job, move.signal))
   const [socket] = (await once(listener, 'secureConnection')) as [TLSSocket]
-  t.regex(String(await once(socket, 'data')), /^GET \/volumes\/copy .*upgrade: shoal-volume\/1.*shoal-frames: 1/s)
+  t.regex(String(await once(socket, 'data')), /^GET \/volumes\/copy .*upgrade: shoal-volume\/1/s)
   let received = Buffer.alloc(0)
   socket.on('error', () => {}).on('data', (chunk: Buffer) => (received = Buffer.concat([received, chunk])))
   socket.write(response)
@@ -177,6 +177,7 @@ async function startReceive(t: ExecutionContext, response: Buffer | string) {
   return { clock, socket, receiver, outcome, hasReceived }
 }
 
+/** With a header that a node of 0.8.0 sends. */
 const PRESENT_RESPONSE = Buffer.concat([Buffer.from(`${UPGRADED}shoal-frames: 1\r\n\r\n`), frame(4, HEADER)])
 const truncated = (): Error => new ShoalError('internal', 'layerTool', 'truncated', { errno: 'EPIPE' })
 

@@ -71,9 +71,9 @@ test('a stream whose sender fails, disconnects or falls silent does not end norm
 const ERROR = '{"message":"too full","isTransient":false}'
 
 /** Has a home serve one request. Its stream fails unless it is given. */
-async function serve(headers: Record<string, string>, chunks?: Buffer[]) {
+async function serve(chunks?: Buffer[]) {
   const [clock, standby] = [new FakeClock(), new ScriptedPeer()]
-  const message = { url: '/snapshots/copy//', headers: { upgrade: 'shoal-snapshot/1', ...headers } } as IncomingMessage
+  const message = { url: '/snapshots/copy//', headers: { upgrade: 'shoal-snapshot/1' } } as IncomingMessage
   const server: PeerSnapshotTransportModules['server'] = {
     listen: async () => 1,
     onUpgrade: (listener) => listener(message, standby.connection, 'w2'),
@@ -88,19 +88,15 @@ async function serve(headers: Record<string, string>, chunks?: Buffer[]) {
   return { clock, standby, state, response: String(standby.writes.shift()) }
 }
 
-test('a home names its framing, and sends a snapshot or an error', async (t) => {
-  const header = JSON.stringify(HEADER)
-  for (const [headers, sent, reply, error] of [
-    [{ 'shoal-frames': '1' }, [frame(4, header), frame(1, 'one'), frame(8)], [frame(7), frame(8)], frame(3, ERROR)],
-  ] as const) {
-    const { clock, standby, state, response } = await serve(headers, [Buffer.from('one')])
-    t.is(response.includes('shoal-frames: 1'), 'shoal-frames' in headers)
-    t.deepEqual([standby.take(), state.isAcknowledged], [Buffer.concat(sent), false])
-    standby.send(...reply)
-    await clock.settle()
-    t.true(state.isAcknowledged)
-    t.deepEqual((await serve(headers)).standby.take(), error)
-  }
+test('a home sends a snapshot or an error', async (t) => {
+  const { clock, standby, state, response } = await serve([Buffer.from('one')])
+  t.regex(response, /^HTTP\/1.1 101 .*Upgrade: shoal-snapshot\/1\r\n\r\n$/s)
+  const sent = Buffer.concat([frame(4, JSON.stringify(HEADER)), frame(1, 'one'), frame(8)])
+  t.deepEqual([standby.take(), state.isAcknowledged], [sent, false])
+  standby.send(frame(7), frame(8))
+  await clock.settle()
+  t.true(state.isAcknowledged)
+  t.deepEqual((await serve()).standby.take(), frame(3, ERROR))
 })
 
 test('a standby acknowledges a snapshot only if its home has ended it', async (t) => {

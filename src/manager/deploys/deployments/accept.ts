@@ -47,7 +47,7 @@ import { noteStoppedDeploy } from '../projects/stopped-deploy.js'
 import { withUnnamedServices } from '../rehearsals/rehearsal-request.js'
 import { ServiceBatch } from '../stacks/apply.js'
 import { auditedUpdate } from '../stacks/audit.js'
-import type { DeploymentModules, Resource, StackWriter } from '../stacks/contract.js'
+import type { DeploymentModules, Resource } from '../stacks/contract.js'
 import { keepOrResumeStep, keepStep } from '../stacks/convergence.js'
 import { acceptData, checkData, withJobsForData } from '../stacks/data-checks.js'
 import { jobRepairSteps, jobRollbackSteps } from '../stacks/job-steps.js'
@@ -201,10 +201,8 @@ function checkRequest(request: DeployRequest): void {
 }
 
 /** Refuses what an older manager would drop or ignore. A follower checks that too, since the leader may be the older one. */
-export function requireFeatures(view: ReadView, writer: StackWriter, request: DeployRequest): void {
-  const { services, project } = request
+export function requireFeatures(view: ReadView, { project }: DeployRequest): void {
   if (project?.manifest?.code.length) requireManagers(view, 'migration-digests', 'Manifest.Code')
-  for (const { spec, unchangedAt } of services) if (spec && !unchangedAt) writer.requireManagers(view, spec)
 }
 
 /** Makes all changes in a transaction that is not proposed. This is all that a dry run does. */
@@ -217,7 +215,7 @@ export async function validateDeployment(
   requireStack(caller, stack)
   checkRequest(request)
   const tx = store.dryRun()
-  requireFeatures(tx, writer, request)
+  requireFeatures(tx, request)
   requireNotClosed(tx, request)
   requireOpen(tx, stack)
   requireNoTakeover(tx, stack)

@@ -24,7 +24,7 @@ import { invalid, notFound, runInSlices, unavailable } from '../../../common/ind
 import { printable } from '../../../common/printable.js'
 import type { DataRollbackJson } from '../../../common/rules/restore-points.js'
 import type { ApiModules, Loop } from '../../feature/index.js'
-import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../../leader/index.js'
+import { type LeaderCallModules, LeaderCalls } from '../../leader/index.js'
 import { clusterArchitectures, clusterMs, hasRollback } from '../../objects/index.js'
 import type { ObservedService } from '../../releases/index.js'
 import { mismatchOf, projectData } from '../../releases/index.js'
@@ -150,21 +150,16 @@ export class StackHistory {
     return this.#submit(request, false)
   }
 
-  /** Returns or throws what `deploy` would, and changes nothing. Null if the leader is too old for that. */
-  async dryRun(request: DeployRequest): Promise<DeployResponse | null> {
-    try {
-      return await this.#submit(request, true)
-    } catch (e) {
-      if (isUnknownMethod(e)) return null
-      throw e
-    }
+  /** Returns or throws what `deploy` would, and changes nothing. */
+  dryRun(request: DeployRequest): Promise<DeployResponse> {
+    return this.#submit(request, true)
   }
 
   async #submit(request: DeployRequest, isDryRun: boolean): Promise<DeployResponse> {
-    const { writer, link, clock } = this.modules
+    const { link, clock } = this.modules
     const { stack, services, networks, secrets, configs } = request
     const view = await this.#view()
-    requireFeatures(view, writer, request)
+    requireFeatures(view, request)
     const encoded = DeployRequest.encode(request)
     const resources = networks.length + secrets.length + configs.length
     const size = { services: services.length, resources, bytes: encoded.length }

@@ -16,7 +16,7 @@ export interface NodeFacts {
   readonly unreachable: readonly string[]
   /** By volume: its contents, or why its home cannot tell. */
   readonly sources: ReadonlyMap<string, SourceStatus | ShoalError>
-  /** By volume and relative path: what it has at the checkout's parts. A home before 0.6.0 is left out. */
+  /** By volume and relative path: what it has at the checkout's parts. */
   readonly parts: ReadonlyMap<string, ReadonlyMap<string, PartState>>
   /** By path: what the node has that an import would copy, or why it cannot tell. */
   readonly hostPaths: ReadonlyMap<string, (HostPathJson & { readonly node: Node }) | ShoalError>

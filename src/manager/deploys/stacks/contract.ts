@@ -6,8 +6,6 @@ import type { ReadView, Store, Transaction } from '../../store/index.js'
 
 /** The changes of the control API that a deployment makes, with all their checks. Lists of strings are warnings. */
 export interface StackWriter {
-  /** @throws conflict if an older manager would drop or ignore a part of the specification */
-  requireManagers(view: ReadView, spec: ServiceSpec): void
   createService(tx: Transaction, spec: ServiceSpec, caller: Caller | null, planned: PlannedSpecs): readonly string[]
   updateService(
     tx: Transaction,

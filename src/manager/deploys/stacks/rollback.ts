@@ -90,7 +90,7 @@ export function rollbackSteps(view: ReadView, deployment: Deployment): Deploymen
   const ofProject = projectRollback(view, deployment)
   const jobs = ofProject ? jobRollbackSteps(view, ofProject) : []
   const restored = target.flatMap((spec) => {
-    // Running the previous job again would not undo what the new one did. While a manager is older than 0.7.0, a cutover has
+    // Running the previous job again would not undo what the new one did. If the revision is no project's, a cutover has
     // to run it, since the new job must not stay on the restored data.
     if (runsOnce(spec) && (ofProject || !isStopped)) return []
     const service = serviceNamed(view, stack, nameOf(spec))
