@@ -2,7 +2,7 @@ import { servicesOf } from '../../../../src/manager/deploys/stacks/steps.js'
 import type { Container } from '../model/container.js'
 import { Checkout } from '../operator/checkout.js'
 import type { Simulation } from '../simulation.js'
-import { remainsOf } from './checks/copies.js'
+import { remainsOf } from './copy-remains.js'
 import { composeFile, type Project } from './project.js'
 import { testOn } from './test-on.js'
 

@@ -1,32 +1,33 @@
 // `deploy --rehearse` under a writing client. rehearsed-store.ts checks the data, the revision and the copies after each step.
 import test from 'ava'
 import { Checkout } from '../operator/checkout.js'
-import { simulate } from '../run.js'
+import { type RunOptions, simulate } from '../run.js'
 import { publishImages } from './containers.js'
 import { BROKEN, composeFile, type Project } from './project.js'
-import { runScript } from './run.js'
-import type { RehearsalStep } from './steps.js'
+import { type RehearsalStep, RehearsedStore } from './rehearsed-store.js'
+import { settle } from './settle.js'
 
 /** Runs the steps on one cluster. Each has the pattern of its command's output. */
-function testSteps(title: string, hosts: string, steps: readonly [RehearsalStep, RegExp][]): void {
-  test.serial(title, async (t) => {
+function testSteps(title: string, options: RunOptions, steps: readonly [RehearsalStep, RegExp][]): void {
+  test.serial(title, (t) => {
     t.timeout(600_000)
-    const { violation } = await runScript({ seed: 1, hosts }, async (perform) => {
+    return simulate({ cluster: { taskHistoryRetentionLimit: 5 }, hasStacks: false, ...options }, async (sim) => {
+      publishImages(sim)
+      const store = new RehearsedStore(sim)
       for (const [step, expected] of steps) {
-        const command = await perform(step)
-        if (typeof command === 'boolean') return t.fail()
-        t.regex(command.output, expected)
-        t.is(command.isDisturbed, step.meanwhile !== undefined)
+        const { output, isDisturbed } = await store.rehearse(step)
+        t.regex(output, expected)
+        t.is(isDisturbed, step.meanwhile !== undefined)
+        if (isDisturbed) await settle(sim, 10_000)
       }
     })
-    t.is(violation?.message, undefined)
   })
 }
 
 const UNDONE = /rolled back.*The data is as before the deploy, and no request/s
 const PASSED = /it started in \d.*Released the requests$/ms
 
-testSteps('a release goes live, fails on the copy, or is undone with its data', 'm1', [
+testSteps('a release goes live, fails on the copy, or is undone with its data', { hosts: ['m1'] }, [
   [{ rehearse: 'good' }, PASSED],
   [{ rehearse: 'rows' }, /service \S+_migrate: .*has failed on a copy of the data/s],
   [{ rehearse: 'production' }, /its check of store.internal\/health has failed: status 500.*The data is as before/s],
@@ -46,14 +47,22 @@ testSteps('a release goes live, fails on the copy, or is undone with its data', 
   [{ rehearse: 'good', meanwhile: { phase: 'services', shoal: 'deploy' } }, PASSED],
 ])
 
-const ELECTION = { name: 'election', seconds: 1, victim: 'leader', seed: 1 } as const
+const ELECTION = { name: 'election', durationS: 1, victim: 'leader', seed: 1 } as const
 
-testSteps('after a failover or an election, revision and data belong together', 'm1 m2 m3 w1', [
+testSteps('after a failover or an election, revision and data belong together', { hosts: ['m1', 'm2', 'm3', 'w1'] }, [
   [{ rehearse: 'production', meanwhile: { phase: 'restore', fault: ELECTION } }, UNDONE],
   [{ rehearse: 'slow', meanwhile: { phase: 'services', afterMs: 40_000, homeOffSeconds: 100 } }, /./],
   [{ rehearse: 'good', meanwhile: { phase: 'release', homeOffSeconds: 100 } }, /./],
   [{ rehearse: 'production', meanwhile: { phase: 'restore', homeOffSeconds: 100 } }, /./],
 ])
+
+const FULL_DISK = { name: 'full disk', durationS: 7, victim: 'any', seed: 262 } as const
+
+testSteps(
+  'a failed update is undone with its data although the disk is full for a few seconds',
+  { hosts: ['m1', 'm2', 'm3'], seed: 196988060, cluster: { taskHistoryRetentionLimit: 1 } },
+  [[{ rehearse: 'production', meanwhile: { phase: 'restore', fault: FULL_DISK } }, UNDONE]],
+)
 
 test.serial('the plan refuses what no copy can tell, and says when a failure would keep the data', (t) =>
   simulate({ hosts: ['m1'] }, async (sim) => {

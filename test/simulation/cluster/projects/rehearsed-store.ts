@@ -1,23 +1,26 @@
 // An application with a schema, a migration and clients, and what `deploy --rehearse` promises for it (docs/reference/rehearsals.md).
-import type { StatusJson } from '../../../../src/common/api/status.js'
 import { runningDeployment } from '../../../../src/manager/deploys/stacks/steps.js'
 import { isWanted } from '../../../../src/manager/objects/index.js'
 import { volumeName } from '../../../../src/manager/volume-model/lookup.js'
 import type { Digest } from '../../../../src/runtime/index.js'
 import type { Behaviour, Container } from '../model/container.js'
 import { Gateways } from '../model/gateway-holds.js'
+import { Checkout } from '../operator/checkout.js'
 import type { Simulation } from '../simulation.js'
-import { Checkout } from './checkout.js'
-import { eventually, RECOVERY_MS, settle } from './checks/settle.js'
 import { versionOf as variableOf } from './containers.js'
-import type { Project } from './project.js'
-import { EVERY_MINUTE, TURN_MS } from './scheduled-updates.js'
-import type { RehearsalStep } from './steps.js'
-import { type Command, lastLines, type Terminal } from './terminal.js'
-import type { Transcript } from './transcript.js'
-import { Violation } from './violation.js'
+import { type Command, type Disturbance, runDisturbed } from './disturbance.js'
+import { composeFile, EVERY_MINUTE, type Project } from './project.js'
+import { eventually, settle } from './settle.js'
 
-export const STORE = 'store'
+/** A release to deploy with `--rehearse`. It is good, fails on real rows or in production, or migrates slowly. */
+export interface RehearsalStep {
+  readonly rehearse: 'good' | 'rows' | 'production' | 'slow' | 'page' | 'hang' | 'port'
+  /** Whether the release is an image under the same tag, which the leader deploys by its schedule. */
+  readonly isScheduled?: boolean
+  readonly meanwhile?: Disturbance
+}
+
+const STORE = 'store'
 const DOMAIN = 'store.internal'
 const IMAGE = 'registry.example.com/store:latest'
 const SCHEMA = '/db/schema'
@@ -29,6 +32,10 @@ const FAILS_ON_COPY = /(rows|page|hang|port)$/
 const SLOW_MIGRATION_MS = 100_000
 /** The bound that `shoal protect --standby` states, in ms. */
 const FAILOVER_LOSS_MS = 120_000
+/** The time for a recovery, in ms: what docs/manual/guarantees.md promises after a fault, and one more failed attempt. */
+const RECOVERY_MS = 180_000
+/** The time within which a scheduled update has begun, in ms. */
+const SCHEDULE_WAIT_MS = 100_000
 
 const PROJECT: Project = {
   name: STORE,
@@ -69,11 +76,7 @@ export class RehearsedStore {
   /** The time at which the store's data has last lost its home, if it has failed over in this step. */
   #failedOverMs: number | null = null
 
-  constructor(
-    private readonly sim: Simulation,
-    private readonly terminal: Terminal,
-    private readonly transcript: Transcript,
-  ) {
+  constructor(private readonly sim: Simulation) {
     sim.programs.push((container) => this.#behaviourOf(container))
     sim.state(Gateways).visitedPaths.push({ Route: DOMAIN, Paths: [{ Path: CART, Requests: 10 }], ApiPaths: [] })
   }
@@ -145,17 +148,13 @@ export class RehearsedStore {
     this.#isTunnelAnnounced = false
   }
 
-  async #run(line: string, options: Pick<RehearsalStep, 'meanwhile'> = {}): Promise<Command> {
-    const entry = this.transcript.add({ stack: STORE, step: { shoal: line, in: this.#checkout!.name, ...options } })
-    const command = await this.terminal.run(line, this.#checkout!, options)
-    Object.assign(entry, { command })
-    return command
+  #run(line: string, meanwhile?: Disturbance): Promise<Command> {
+    return runDisturbed(this.sim, { checkout: this.#checkout!, stack: STORE }, line, meanwhile)
   }
 
   async #create(): Promise<void> {
-    this.#checkout = new Checkout(`ann/${STORE}`, this.sim.laptop('ann'))
-    this.#checkout.setProject(PROJECT)
-    this.#checkout.write('./.env', `VERSION=${this.#version}`)
+    const files = { 'compose.yaml': composeFile(PROJECT), '.env': `VERSION=${this.#version}` }
+    this.#checkout = new Checkout(this.sim, STORE, files)
     this.sim.registry.publish(IMAGE)
     const standby = this.sim.hosts.length > 2 ? ' --standby' : ''
     for (const line of [
@@ -164,35 +163,33 @@ export class RehearsedStore {
       'deploy',
     ]) {
       const { status, output } = await this.#run(line)
-      if (status !== 0) throw new Violation('result', `shoal ${line} has failed: ${lastLines(output)}`, STORE)
+      if (status !== 0) throw new Error(`shoal ${line} has failed:\n${output}`)
     }
     await this.sim.clock.sleep(15_000)
   }
 
-  /** Publishes a release, and follows the leader's update. Then the tag moves back. Null if the stack has skipped its turn. */
-  async #followUpdate(version: string, options: Pick<RehearsalStep, 'meanwhile'>): Promise<Command | null> {
+  /** Publishes a release, and follows the leader's update. Then the tag moves back. */
+  async #followUpdate(version: string, meanwhile: Disturbance | undefined): Promise<Command> {
     const { sim } = this
     const running = sim.view().byName('service', `${STORE}_web`)!.spec!.task!.container!.image.split('@')[1] as Digest
     sim.registry.publish(IMAGE, { files: { '/RELEASE': version } })
     try {
-      for (const endMs = sim.clock.now() + TURN_MS; !runningDeployment(sim.view(), STORE); await sim.clock.sleep(200)) {
-        if (sim.clock.now() < endMs) continue
-        const problems = await this.terminal.query<StatusJson>('status --json', this.#checkout!)
-        if (problems[0]?.Problems.some(({ Severity }) => Severity === 'critical')) return null
-        throw new Violation('rehearsal', `no update to version ${version} has begun`, STORE)
+      for (const endMs = sim.clock.now() + SCHEDULE_WAIT_MS; !runningDeployment(sim.view(), STORE);) {
+        if (sim.clock.now() >= endMs) throw new Error(`no update to version ${version} has begun`)
+        await sim.clock.sleep(200)
       }
-      return await this.#run(`stack wait ${STORE}`, options)
+      return await this.#run(`stack wait ${STORE}`, meanwhile)
     } finally {
       sim.registry.tag(IMAGE, running)
     }
   }
 
-  /** Deploys a release under a writing client. @throws Violation */
-  async rehearse({ rehearse: kind, meanwhile, isScheduled }: RehearsalStep): Promise<Command | false> {
+  /** Deploys a release under a writing client. @throws if a check fails */
+  async rehearse({ rehearse: kind, meanwhile, isScheduled }: RehearsalStep): Promise<Command> {
     const { sim } = this
     if (!this.#checkout) await this.#create()
     const [before, version] = [this.#version, `${sim.next('release')}-${kind}`]
-    this.#checkout!.write('./.env', `VERSION=${isScheduled ? this.#variable() : version}`)
+    this.#checkout!.write({ '.env': `VERSION=${isScheduled ? this.#variable() : version}` })
     this.#failedOverMs = null
     const load = sim.clock.every(1000, () => this.#write())
     const stopWatching = sim.onCommit(({ events }) => {
@@ -210,16 +207,14 @@ export class RehearsedStore {
     try {
       await sim.clock.sleep(2000)
       const command = await (isScheduled
-        ? this.#followUpdate(version, { meanwhile })
-        : this.#run(`deploy --rehearse${kind === 'hang' ? ' --wait-timeout 3m' : ''}`, { meanwhile }))
-      if (!command) return false
-      await this.terminal.awaitConcurrent()
-      await settle(sim, STORE, command.isDisturbed ? 10_000 : 0)
+        ? this.#followUpdate(version, meanwhile)
+        : this.#run(`deploy --rehearse${kind === 'hang' ? ' --wait-timeout 3m' : ''}`, meanwhile))
+      await settle(sim, command.isDisturbed ? 10_000 : 0)
       await eventually(sim, RECOVERY_MS, () => this.#leftover() ?? this.#outage())
       this.#version = versionOf(sim.containers(`${STORE}_web`)[0]!)
       this.#countTunnelledWrites()
       const error = this.#dataError() || this.#resultError(command, { before, version })
-      if (error) throw new Violation('rehearsal', `${error}: ${lastLines(command.output)}`, STORE)
+      if (error) throw new Error(`${error}:\n${command.output}`)
       return command
     } finally {
       load.cancel()
@@ -227,7 +222,7 @@ export class RehearsedStore {
     }
   }
 
-  #leftover(): Violation | undefined {
+  #leftover(): string | undefined {
     const view = this.sim.view()
     const names = [
       ...(['service', 'network', 'volume', 'secret', 'config'] as const).flatMap((kind) =>
@@ -238,20 +233,18 @@ export class RehearsedStore {
       ...this.sim.containers().map(({ service }) => service),
     ]
     const left = names.find((name) => name.includes(`${STORE}-rehearsal`))
-    return left === undefined ? undefined : new Violation('rehearsal', `${left} is left of a copy`, STORE)
+    return left === undefined ? undefined : `${left} is left of a copy`
   }
 
-  #outage(): Violation | undefined {
+  #outage(): string | undefined {
     const closed = [...this.sim.state(Gateways).openDomains].find(
       ([host, names]) => host.name.startsWith('m') && !names.has(DOMAIN),
     )
-    if (closed) return new Violation('rehearsal', `the gateway on ${closed[0].name} still holds the requests`, STORE)
+    if (closed) return `the gateway on ${closed[0].name} still holds the requests`
     if (this.sim.containers(`${STORE}_web`).some(({ arePortsClosed }) => arePortsClosed))
-      return new Violation('rehearsal', `the port of ${STORE}_web is still closed`, STORE)
+      return `the port of ${STORE}_web is still closed`
     const stopped = ['db', 'web', 'tunnel'].find((service) => this.sim.containers(`${STORE}_${service}`).length !== 1)
-    return stopped === undefined
-      ? undefined
-      : new Violation('running', `${STORE}_${stopped} has no running task`, STORE)
+    return stopped === undefined ? undefined : `${STORE}_${stopped} has no running task`
   }
 
   #dataError(): string {
@@ -269,7 +262,7 @@ export class RehearsedStore {
   }
 
   #resultError(
-    { args, status, output, isDisturbed }: Command,
+    { line, status, output, isDisturbed }: Command,
     { before, version }: Record<'before' | 'version', string>,
   ): string {
     const isGood = /good|slow/.test(version)
@@ -278,7 +271,7 @@ export class RehearsedStore {
     if (!isLive && this.#served.has(version)) return `version ${version} has answered a client, and was undone`
     if (FAILS_ON_COPY.test(version) && this.#started.has(version)) return `version ${version} has run in production`
     // `stack wait` may report another deploy, which has superseded the update.
-    const isSuccess = status === 0 && (args[0] === 'deploy' || !isDisturbed)
+    const isSuccess = status === 0 && (line.startsWith('deploy') || !isDisturbed)
     if (!isGood && (isLive || isSuccess)) return `version ${version} has passed`
     if (isLive && /The data is as before|Production was not changed/.test(output)) return `version ${version} is live`
     if (isSuccess && !isLive) return `version ${version} is not live after its success`

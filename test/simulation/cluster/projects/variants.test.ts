@@ -1,18 +1,20 @@
 // The decisions of `shoal deploy` about files and data. test/integration/project-*.test.ts and protect.test.ts have one real path each.
-import { chmodSync, readdirSync, readFileSync, rmSync, utimesSync } from 'node:fs'
-import test from 'ava'
-import { parse } from 'yaml'
+import { chmodSync, rmSync, utimesSync } from 'node:fs'
 import type { Container } from '../model/container.js'
 import { Checkout } from '../operator/checkout.js'
 import type { Simulation } from '../simulation.js'
 import { versionOf } from './containers.js'
 import { BROKEN, composeFile, type Project, REPOSITORY } from './project.js'
-import { runScenario } from './run.js'
-import { parseScenario } from './steps.js'
 import { testOn } from './test-on.js'
+// The scenarios run in this process, since each further one has to load and compile the daemon and the command.
+import './scenarios/absolute-paths.js'
+import './scenarios/deploys.js'
+import './scenarios/quotas.js'
+import './scenarios/replaced-data.js'
+import './scenarios/rollbacks.js'
+import './scenarios/takeovers.js'
 
 const APP_CONF = './app.conf:/etc/app/app.conf'
-const SCENARIOS = 'test/simulation/cluster/projects/scenarios'
 
 function checkout(
   sim: Simulation,
@@ -32,16 +34,6 @@ const task = (sim: Simulation, service: string): Container => sim.containers(`sh
 const read = ({ files }: Container, ...paths: string[]): string => paths.map((path) => files.read(path)).join(' ')
 const inspect = async (project: Checkout, volume: string) =>
   JSON.parse(await project.succeed(`volume inspect --cluster ${volume}`))[0]
-
-// Each scenario has to pass the model's checks. Its first line is the title, and `output` matches its commands' output.
-for (const file of readdirSync(SCENARIOS)) {
-  const text = readFileSync(`${SCENARIOS}/${file}`, 'utf8')
-  test.serial(text.slice('# '.length, text.indexOf('\n')), async (t) => {
-    const { violation, output } = await runScenario(parseScenario(text))
-    t.is(violation?.message, undefined, output)
-    t.regex(output, new RegExp(parse(text).output ?? ''))
-  })
-}
 
 testOn('m1 w1', 'a path follows the project and its rollbacks until a container has written to it', async (t, sim) => {
   const services = { db: { mounts: [APP_CONF, './db:/db'] }, web: { mounts: [APP_CONF], dependsOn: 'db' } }

@@ -28,7 +28,7 @@ import {
 const LIVENESS_MS = 10 * 60_000
 
 /** The cluster simulation's checks of each commit, except those that know only its own workloads' images. */
-const COMMIT_CHECKS: Workload = {
+export const COMMIT_CHECKS: Workload = {
   actions: [],
   checks: [...tasks.checks!, ...networks.checks!].filter(({ name }) => !['stop-cause', 'releases'].includes(name)),
 }
