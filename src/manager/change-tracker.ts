@@ -1,7 +1,8 @@
 import type { Node, Service, Task } from '#proto'
 import type { Steps } from '../common/index.js'
 import type { ServiceCondition } from '../common/rules/service-condition.js'
-import { equal, serviceCondition, usesGateway } from './objects/index.js'
+import { serviceCondition } from './derived-state/index.js'
+import { equal, usesGateway } from './objects/index.js'
 import { isDirty } from './orchestrator/index.js'
 import type { Commit, Kind, ReadView, Store, StoreEvent } from './store/index.js'
 

@@ -41,7 +41,6 @@ export {
   matchesConstraints,
   NO_LEADER,
   ranUntilReplaced,
-  retainedProjectFiles,
   rollbackRevision,
   stackOf,
   volumeJobId,
@@ -52,6 +51,7 @@ export { checkSlot, stopReason } from './one-off/index.js'
 export type { OperationStatus } from './operations/index.js'
 export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSource } from './problems/index.js'
 export { diskProblems, incidentsOf, missingAddressProblem, problemKey, withoutDiskConsumers } from './problems/index.js'
+export { retainedProjectFiles } from './project-policy/index.js'
 export { listProtection, protectionContext, protectionOf } from './protection/index.js'
 export { checkCopyQuota } from './quotas/copy-check.js'
 export { quotaConstraintsOf } from './quotas/nodes.js'

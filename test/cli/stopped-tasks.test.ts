@@ -6,7 +6,7 @@ import { waitForMovedReplicas } from '../../src/cli/volume/move.js'
 import { runningReplicas } from '../../src/cli/volume/stopped-tasks.js'
 import { runAtOnce } from '../../src/common/index.js'
 import type { Task } from '../../src/compose/stack/index.js'
-import { serviceCondition } from '../../src/manager/objects/index.js'
+import { serviceCondition } from '../../src/manager/derived-state/index.js'
 import { RUNS, startCluster } from '../manager/support/cluster.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
 

@@ -1,10 +1,9 @@
 // Keeps the files, the dumps and the swarm's state of a backup to one release (docs/internals/operations.md). Pure.
 import type { BackupRun } from '#proto'
+import { claimHolders } from '../derived-state/index.js'
 import {
   awaitsState,
-  claimHolders,
   clusterMs,
-  deploymentParts,
   millis,
   type Operation,
   type OperationClaim,
@@ -12,6 +11,7 @@ import {
   stackOf,
   timestamp,
 } from '../objects/index.js'
+import { deploymentParts } from '../project-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { VolumeIndex } from '../volume-model/index.js'
 import { activeRun, jobOf, saveJob, updateRun, volumeOfJob } from './jobs.js'

@@ -9,7 +9,8 @@ import {
 import { conflict, notFound, timeText } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { groupOf, isGroup } from '../../common/rules/volume-kind.js'
-import { afterMaintenance, lastBackupOf, restorableBackupOf, stackOf, volumeJobId } from '../objects/index.js'
+import { afterMaintenance } from '../derived-state/index.js'
+import { lastBackupOf, restorableBackupOf, stackOf, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import {
   groupInOtherStack,

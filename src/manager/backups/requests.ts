@@ -17,15 +17,8 @@ import { printable } from '../../common/printable.js'
 import { damageText, isDamaged } from '../../common/rules/backup-damage.js'
 import { repositoryName } from '../../common/rules/backup-members.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import {
-  afterMaintenance,
-  hostnameOf,
-  lastBackupOf,
-  lookUp,
-  millis,
-  restorableBackupOf,
-  volumeJobId,
-} from '../objects/index.js'
+import { afterMaintenance } from '../derived-state/index.js'
+import { hostnameOf, lastBackupOf, lookUp, millis, restorableBackupOf, volumeJobId } from '../objects/index.js'
 import { requestRestore } from '../releases/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import {

@@ -10,7 +10,8 @@ import {
 import { Limiter } from '../../common/index.js'
 import { digestIn, parseImageKey } from '../../common/rules/backup-images.js'
 import { imagesOfTask, registryAuthFor } from '../../common/rules/task-images.js'
-import { hostnameOf, isTerminal, isWanted, retainedProjectFiles, retainedSpecs } from '../objects/index.js'
+import { hostnameOf, isTerminal, isWanted, retainedSpecs } from '../objects/index.js'
+import { retainedProjectFiles } from '../project-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import { IMAGE_LOOKUPS_MAX } from './options.js'
 

@@ -24,7 +24,8 @@ import {
   unavailable,
 } from '../../common/index.js'
 import { type Rate, TokenBuckets } from '../../common/token-bucket.js'
-import { checkJoiningHost, requireStoredFeatures, requireSupportedRelease } from '../objects/index.js'
+import { requireStoredFeatures } from '../derived-state/index.js'
+import { checkJoiningHost, requireSupportedRelease } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 import { isRemoved } from './authorization.js'
 import { publicKeyOf, type RootKeyPair, signLeaf } from './certificates.js'

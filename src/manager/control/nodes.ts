@@ -11,16 +11,10 @@ import {
 import type { Clock } from '../../common/index.js'
 import type { RaftNode } from '../../raft/index.js'
 import { timestamp } from '../ca/index.js'
+import { requireStoredFeatures } from '../derived-state/index.js'
 import type { Admission } from '../feature/index.js'
 import { withConfirmedHostname } from '../node-reports/index.js'
-import {
-  badSpec,
-  checkPromotion,
-  hostnameOf,
-  objectNotFound,
-  refused,
-  requireStoredFeatures,
-} from '../objects/index.js'
+import { badSpec, checkPromotion, hostnameOf, objectNotFound, refused } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 
 /** A removed node's certificate is refused until a week after it has expired. */

@@ -6,7 +6,6 @@ import {
   autoscalePolicy,
   byCreation,
   clusterMs,
-  dependencyWait,
   desiredReplicas,
   hasFailedByItself,
   hasFinalExit,
@@ -25,6 +24,7 @@ import { Explanation, filtersFor } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import { nodeName } from '../problems/index.js'
+import { dependencyWait } from '../project-policy/index.js'
 import { chooseNode } from '../scheduler/volume-constraints.js'
 import { StackAffinity, type VolumeConstraint, VolumePlacement } from '../volume-model/index.js'
 import { earlierExits } from './earlier-exits.js'

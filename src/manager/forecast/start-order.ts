@@ -1,6 +1,7 @@
 // Decides how much later a replacement starts because of its `depends_on`.
 import type { Service } from '#proto'
-import { DEPENDENCY_WAIT_MS, dependenciesOf, holdsNode, isReady, isWanted } from '../objects/index.js'
+import { holdsNode, isReady, isWanted } from '../objects/index.js'
+import { DEPENDENCY_WAIT_MS, dependenciesOf } from '../project-policy/index.js'
 import type { DryRun } from './dry-run.js'
 import { type Failure, startMs } from './failure.js'
 

@@ -1,6 +1,7 @@
 // The routes that gateways get before their services do, in a deployment's phase "domains" and after it. Pure.
 import { type Deployment, DeploymentState, PhaseState, type Service, type ServiceSpec, StepState } from '#proto'
-import { phaseNamed, usesGateway } from '../objects/index.js'
+import { usesGateway } from '../objects/index.js'
+import { phaseNamed } from '../project-policy/index.js'
 import type { ReadView } from '../store/index.js'
 
 /** Whether the deployment has begun the phase, and still runs. */

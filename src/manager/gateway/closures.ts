@@ -1,7 +1,8 @@
 // Closes a stack's routes during a cutover or a restore (docs/internals/rehearsals.md, "Requests"). Pure.
 import type { DomainRoute, Node } from '#proto'
 import { isNoHold } from '../../common/rules/request-hold.js'
-import { closureId, equal, holdLabelOf, plannedHoldMs, stackOf } from '../objects/index.js'
+import { equal, stackOf } from '../objects/index.js'
+import { closureId, holdLabelOf, plannedHoldMs } from '../project-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { gatewayError, nodeName, possibleGateways } from './gateway-nodes.js'
 import { serviceIdOf } from './routing-table.js'

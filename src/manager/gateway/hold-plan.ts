@@ -3,19 +3,8 @@ import type { DomainRoute, GatewayStatus, RouteHold, Service, Task } from '#prot
 import { awaitsHealthCheck } from '../../common/rules/health-checks.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { holdPeriodMs } from '../../common/rules/request-hold.js'
-import {
-  clusterMs,
-  equal,
-  holdLimitMs,
-  isAwaitedInHolds,
-  isHeldFor,
-  isLostNode,
-  isReady,
-  isRunning,
-  statusMs,
-  usesGateway,
-  waitsFor,
-} from '../objects/index.js'
+import { clusterMs, equal, isLostNode, isReady, isRunning, statusMs, usesGateway } from '../objects/index.js'
+import { holdLimitMs, isAwaitedInHolds, isHeldFor, waitsFor } from '../project-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { currentStatus, selectedNodes } from './gateway-nodes.js'
 import { HOLD_DRAIN_MAX_MS, HOLD_START_MS } from './options.js'

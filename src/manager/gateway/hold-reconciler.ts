@@ -1,7 +1,8 @@
 import type { Task } from '#proto'
 import { type Clock, forEachInSteps, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { asksForHold, clusterMs, throwUnavailable, WorkLoop } from '../objects/index.js'
+import { clusterMs, throwUnavailable, WorkLoop } from '../objects/index.js'
+import { asksForHold } from '../project-policy/index.js'
 import type { ReadView, Store, StoreEvent } from '../store/index.js'
 import { planHolds } from './hold-plan.js'
 

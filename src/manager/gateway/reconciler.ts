@@ -4,19 +4,17 @@ import type { Clock, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { isWildcard } from '../../common/rules/gateway.js'
 import {
-  activeCutover,
-  asksForHold,
   clusterMs,
   equal,
   gatewayNetwork,
   isDeploying,
   isGatewayAttachment,
-  isStartingTask,
   millis,
   throwUnavailable,
   usesGateway,
   WorkLoop,
 } from '../objects/index.js'
+import { activeCutover, asksForHold, isStartingTask } from '../project-policy/index.js'
 import type { ReadView, Store, StoreEvent, Transaction } from '../store/index.js'
 import { announcedServices, announcesRoutes } from './announced-routes.js'
 import { bindStoredSettings } from './binding.js'

@@ -1,5 +1,6 @@
 import { imagesOfTask } from '../../common/rules/task-images.js'
-import { retainedProjectFiles, retainedSpecs, stackOf } from '../objects/index.js'
+import { retainedSpecs, stackOf } from '../objects/index.js'
+import { retainedProjectFiles } from '../project-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import { revisionsWithPoints, VolumeIndex, wantsPoints } from '../volume-model/index.js'
 

@@ -15,17 +15,8 @@ import { someLines } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import { isShoalVersion } from '../../common/shoal-version.js'
-import {
-  claimHolders,
-  claimText,
-  hostnameOf,
-  isJob,
-  isLostNode,
-  isManager,
-  isRunning,
-  type OperationClaim,
-  serviceCondition,
-} from '../objects/index.js'
+import { claimHolders, claimText, serviceCondition } from '../derived-state/index.js'
+import { hostnameOf, isJob, isLostNode, isManager, isRunning, type OperationClaim } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { BOOT_ID_LENGTH_MAX, NAMES_MAX, NODE_TEXT_MAX } from './options.js'
 

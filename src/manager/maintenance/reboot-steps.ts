@@ -1,10 +1,9 @@
 // The steps of a reboot. Pure.
 
 import { MaintenanceAction, type MaintenanceStep, type Node, NodeAvailability, StepPhase, UpdateOrder } from '#proto'
+import { claimHolders, claimText } from '../derived-state/index.js'
 import { whyAddressInUse } from '../gateway/address-states.js'
 import {
-  claimHolders,
-  claimText,
   holdsNode,
   isDrained,
   isWanted,

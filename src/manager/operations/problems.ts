@@ -1,7 +1,8 @@
 // The problem of an operation whose stage has passed its deadline. Pure.
 import { secondsText } from '../../common/index.js'
-import { backupOperations, deploymentParts, overdueMs } from '../objects/index.js'
+import { backupOperations, overdueMs } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
+import { deploymentParts } from '../project-policy/index.js'
 
 export const overdueProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) =>
   [...deploymentParts(view), ...backupOperations(view, nowMs)].flatMap(({ kind, subject: name, step }): Problem[] => {

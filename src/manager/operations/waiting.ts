@@ -1,5 +1,7 @@
 // Why a move or restore makes no progress. The other kinds say that in their messages. Pure.
-import { activeBackupRun, moveWaitReason, type Operation, restoreBlocker, volumeJobId } from '../objects/index.js'
+
+import { moveWaitReason, restoreBlocker } from '../derived-state/index.js'
+import { activeBackupRun, type Operation, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { findVolume } from '../volume-model/index.js'
 

@@ -6,7 +6,8 @@ import { hasPassedHealthCheck } from '../../common/rules/health-checks.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { usesReadiness } from '../../common/rules/readiness.js'
 import { nameInCopy } from '../../common/rules/sealed-copy.js'
-import { isDeploying, isJob, isReachable, isWanted, managersSupport, specName, stackOf } from '../objects/index.js'
+import { isDeploying, isJob, isWanted, managersSupport, specName, stackOf } from '../objects/index.js'
+import { isReachable } from '../project-policy/index.js'
 import type { PlanView, ServiceDraft } from './service-draft.js'
 
 /** Whether a new task of the service is ready before its health check has passed. */

@@ -2,7 +2,8 @@
 import { FirstStart, PortProtocol, type Service, StartupProbe, StartupWait, type Task } from '#proto'
 import { isOfProject } from '../../common/rules/listening.js'
 import { EPHEMERAL_PORT_MIN } from '../../common/rules/startup.js'
-import { closingDeployment, isJob, managersSupport, runsDataStore, stackOf } from '../objects/index.js'
+import { isJob, managersSupport, stackOf } from '../objects/index.js'
+import { closingDeployment, runsDataStore } from '../project-policy/index.js'
 import type { PlanView } from './service-draft.js'
 
 interface NewTask {

@@ -2,8 +2,9 @@
 // stop tasks through a plan, so none of them has to know of holds (docs/internals/gateway.md, "Holds").
 import { type Service, type Task, TaskState } from '#proto'
 import { type Steps, someInSteps } from '../../common/index.js'
-import { isLostNode, isReady, isWanted, needsHoldToStop } from '../objects/index.js'
+import { isLostNode, isReady, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
+import { needsHoldToStop } from '../project-policy/index.js'
 
 const NONE: ReadonlySet<string> = new Set()
 

@@ -13,7 +13,6 @@ import {
   isMoving,
   isPaused,
   isReady,
-  isScheduledProjectJob,
   isStable,
   isTerminal,
   isWaitingForVolume,
@@ -23,6 +22,7 @@ import {
   statusMs,
   stopGraceMs,
 } from '../objects/index.js'
+import { isScheduledProjectJob } from '../project-policy/index.js'
 import { keepsRunningForSuccessor } from './prepared-eviction.js'
 import { attemptsBefore, endedWithoutShutdown } from './restart-history.js'
 import type { ServiceDraft } from './service-draft.js'

@@ -16,12 +16,8 @@ import {
   byCreation,
   clusterMs,
   constantHostname,
-  databaseUpdates,
-  dependenciesOf,
-  dependencyWait,
   hasFullDisk,
   hasMinAvailable,
-  hasUnavailableDependency,
   holdsNode,
   hostnameOf,
   isDeploying,
@@ -37,7 +33,6 @@ import {
   isReady,
   isRunning,
   isTerminal,
-  isToleratedExit,
   isWanted,
   matchingNodes,
   minAvailable,
@@ -51,6 +46,13 @@ import {
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import { matchesConstraints } from '../placement/index.js'
+import {
+  databaseUpdates,
+  dependenciesOf,
+  dependencyWait,
+  hasUnavailableDependency,
+  isToleratedExit,
+} from '../project-policy/index.js'
 import { type ErrorLimitResult, errorLimitResult } from '../releases/index.js'
 import {
   fenceConflict,

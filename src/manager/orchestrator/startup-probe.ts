@@ -3,18 +3,9 @@ import { DeploymentState, PortRequirement, type Service, StartupProbe, StartupWa
 import { isOfProject } from '../../common/rules/listening.js'
 import { nameInCopy } from '../../common/rules/sealed-copy.js'
 import { EPHEMERAL_PORT_MIN } from '../../common/rules/startup.js'
-import {
-  equal,
-  isJob,
-  isPhaseRunning,
-  isReady,
-  joinsGateway,
-  lateServicesOf,
-  ownerOfCopy,
-  specName,
-  stackOf,
-} from '../objects/index.js'
+import { equal, isJob, isReady, joinsGateway, specName, stackOf } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
+import { isPhaseRunning, lateServicesOf, ownerOfCopy } from '../project-policy/index.js'
 import { failingRoutesOf } from '../releases/index.js'
 
 type ProbeView = Pick<ReadView, 'get' | 'list' | 'tasksOfService'>

@@ -4,13 +4,13 @@ import { listText } from '../../common/rules/incidents.js'
 import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import {
   hostnameOf,
-  isStopped,
   matchesConstraints,
   millis,
   parseConstraint,
   serviceConstraints,
   volumeJobId,
 } from '../objects/index.js'
+import { isStopped } from '../project-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import type { VolumeIndex } from '../volume-model/index.js'
 import {

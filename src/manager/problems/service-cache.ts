@@ -1,18 +1,8 @@
 import type { Service, Task, TaskState } from '#proto'
 import { forEachInSteps, runAtOnce, type Steps } from '../../common/index.js'
 import type { ServiceCondition } from '../../common/rules/service-condition.js'
-import {
-  attemptOf,
-  equal,
-  isGlobal,
-  isLostNode,
-  isOfEarlierRun,
-  isWanted,
-  serviceCondition,
-  serviceStatus,
-  stateOf,
-  unreachableTasks,
-} from '../objects/index.js'
+import { serviceCondition, serviceStatus, unreachableTasks } from '../derived-state/index.js'
+import { attemptOf, equal, isGlobal, isLostNode, isOfEarlierRun, isWanted, stateOf } from '../objects/index.js'
 import type { Commit, ReadView } from '../store/index.js'
 import type { Problem, ServiceSummary } from './contract.js'
 import { nodeName } from './node-rules.js'

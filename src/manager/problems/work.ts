@@ -24,7 +24,6 @@ import { replacesData } from '../../common/rules/move-kind.js'
 import type { ProblemKind } from '../../common/rules/problem-kinds.js'
 import {
   clusterMs,
-  deploymentParts,
   isDeploying,
   isResponsive,
   maintenanceDeadlineMs,
@@ -35,6 +34,7 @@ import {
   transferLimitMs,
   volumeJobId,
 } from '../objects/index.js'
+import { deploymentParts } from '../project-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import {
   findVolume,

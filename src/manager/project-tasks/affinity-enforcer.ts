@@ -1,8 +1,8 @@
 import type { Task } from '#proto'
 import { runInSlices, type Timer } from '../../common/index.js'
+import { claimHolders } from '../derived-state/index.js'
 import type { LoopModules } from '../feature/index.js'
 import {
-  claimHolders,
   clusterMs,
   isPaused,
   isReady,

@@ -6,10 +6,11 @@ import { MAX_LOSS_LABEL } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { isMember } from '../../common/rules/volume-kind.js'
 import { BEING_ARMED } from '../../common/rules/volume-protection.js'
+import { claimHolders } from '../derived-state/index.js'
 import { armingObstacle, wantsFailover } from '../failover/obstacles.js'
 import { commitObstacle, fullQuorumText, unreachableManagers } from '../failover/quorum.js'
 import { fenceReport, reportedText } from '../failover/reports.js'
-import { claimHolders, clusterMs, hostnameOf, isLostNode, lastBackupMs, stackOf } from '../objects/index.js'
+import { clusterMs, hostnameOf, isLostNode, lastBackupMs, stackOf } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import {
   isHomeWorking,

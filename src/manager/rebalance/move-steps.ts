@@ -1,6 +1,6 @@
 import { NodeAvailability, NodeState, type Service, type Task, TaskMoveState, TaskState } from '#proto'
+import { claimHolders } from '../derived-state/index.js'
 import {
-  claimHolders,
   constantHostname,
   holdsNode,
   isDirty,

@@ -19,7 +19,8 @@ import {
   type VolumeReleases,
 } from '#proto'
 import { failoverMaxLossMs } from '../../common/index.js'
-import { equal, hasDataOf, isDeploying, managersSupport, millis, runsOnce, stackRevisions } from '../objects/index.js'
+import { equal, isDeploying, managersSupport, millis, runsOnce, stackRevisions } from '../objects/index.js'
+import { hasDataOf } from '../project-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import { formerCopies, knownPoints, pointsOf, stackVolumes, VolumeIndex, volumeName } from '../volume-model/index.js'
 import { acceptanceOf, fitOf, isOfRelease, versionKey, versionOf } from './data-fit.js'

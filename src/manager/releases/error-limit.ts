@@ -10,7 +10,8 @@ import {
 } from '#proto'
 import { badLabel } from '../../common/rules/domain-route.js'
 import { checkErrorRate, MAX_ERROR_RATE_LABEL as LABEL, parseErrorRate } from '../../common/rules/error-rate.js'
-import { clusterMs, isClosing, isDeploying, isPhaseRunning, specName, stackOf, usesGateway } from '../objects/index.js'
+import { clusterMs, isDeploying, specName, stackOf, usesGateway } from '../objects/index.js'
+import { isClosing, isPhaseRunning } from '../project-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import { type Counts, rateOf, totalOf } from './statistics.js'
 

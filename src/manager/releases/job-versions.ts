@@ -3,7 +3,8 @@ import { hash } from 'node:crypto'
 import type { CompletedJob, Service, ServiceSpec } from '#proto'
 import { runAtOnce } from '../../common/index.js'
 import { SOURCE_LABEL } from '../../common/rules/source-label.js'
-import { hasFailedByItself, isOfEarlierRun, isRunning, isWanted, serviceCondition, specName } from '../objects/index.js'
+import { serviceCondition } from '../derived-state/index.js'
+import { hasFailedByItself, isOfEarlierRun, isRunning, isWanted, specName } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 
 /** Identifies a version of a job by what it runs, and on which files. Labels, resources and placement do not count. */

@@ -8,7 +8,6 @@ import {
   isTerminal,
   isUnschedulable,
   isWanted,
-  mustClosePorts,
   type PlannedWrite,
   SlotReservations,
   stateOf,
@@ -22,6 +21,7 @@ import { hostPortsOf, NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { placeGroup } from '../placement/placement.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import { claimGeneric, fits, isEmptyReservation, reservationsOf } from '../placement/resources.js'
+import { mustClosePorts } from '../project-policy/index.js'
 import {
   mayEndHold,
   mountsNamedVolume,

@@ -1,14 +1,13 @@
 import { JobResult, MovePhase, type Volume } from '#proto'
 import type { StandbyState } from '../../common/index.js'
 import { isGroup, isMember } from '../../common/rules/volume-kind.js'
+import { moveWaitReason, restoreBlocker } from '../derived-state/index.js'
 import {
   activeBackupRun,
   hostnameOf,
   isLostNode,
   lastBackupMs,
-  moveWaitReason,
   partlyLoadedCopyId,
-  restoreBlocker,
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'

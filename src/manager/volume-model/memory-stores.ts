@@ -9,9 +9,10 @@ import {
   needsVolume,
   WITHOUT_VOLUME,
 } from '../../common/rules/unprotected-writes.js'
-import { isStopped, stateOf } from '../objects/index.js'
+import { stateOf } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { serviceName } from '../placement/placement-labels.js'
+import { isStopped } from '../project-policy/index.js'
 import { HOME_LABEL } from './contract.js'
 import { memberNames } from './lookup.js'
 import { sampleTask, volumeUseOf } from './uses.js'

@@ -1,10 +1,9 @@
 // Stops and holds the tasks that operations declare (docs/internals/operations.md, "Tasks"). Pure.
 import { type Task, UpdateOrder, type Volume } from '#proto'
+import { holdingOperations } from '../derived-state/index.js'
 import {
-  holdingOperations,
   holdsNode,
   isLostNode,
-  isOutdatedTask,
   isTerminal,
   isWanted,
   type Operation,
@@ -12,9 +11,9 @@ import {
   stackOf,
   type TaskHold,
   type TaskScope,
-  tasksDueToStop,
 } from '../objects/index.js'
 import type { ReadView, StoreEvent, Transaction } from '../objects/store-contract.js'
+import { isOutdatedTask, tasksDueToStop } from '../project-policy/index.js'
 import { volumeName, volumeObject } from './lookup.js'
 import { homeUses } from './uses.js'
 import { VolumeIndex } from './volume-index.js'

@@ -2,8 +2,8 @@
 
 import { type Deployment, DeploymentState, PhaseState, type PlannedConversion } from '#proto'
 import { STACK_LABEL } from '../../common/rules/stack-label.js'
-import { operationPhaseState } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
+import { operationPhaseState } from '../project-policy/index.js'
 
 type View = Pick<ReadView, 'list'>
 

@@ -18,7 +18,8 @@ import {
   targetGroup,
 } from '../../common/rules/move-kind.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { afterMaintenance, hostnameOf, isLostNode, isWanted, lookUp, moveBlocker, restoreOf } from '../objects/index.js'
+import { afterMaintenance, moveBlocker, restoreOf } from '../derived-state/index.js'
+import { hostnameOf, isLostNode, isWanted, lookUp } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import {
   canTakeMove,

@@ -12,7 +12,8 @@ import { conflict, invalid, STACK_LABEL, withSizeLabel } from '../../common/inde
 import { printable } from '../../common/printable.js'
 import { isRestorePending, type MoveKind, moveFields } from '../../common/rules/move-kind.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { hostnameOf, lookUp, requireUnclaimed, stackOf } from '../objects/index.js'
+import { requireUnclaimed } from '../derived-state/index.js'
+import { hostnameOf, lookUp, stackOf } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import { releaseOfFormerCopy, releaseOfPoint, releasesOfVolume, requestRestore } from '../releases/index.js'
 import {

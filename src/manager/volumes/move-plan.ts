@@ -15,23 +15,20 @@ import { internal } from '../../common/index.js'
 import { isRestore, moveKind, replacesData, targetGroup } from '../../common/rules/move-kind.js'
 import { imagesOfTask } from '../../common/rules/task-images.js'
 import { isGroup, isMember, withKind } from '../../common/rules/volume-kind.js'
+import { moveBlocker, switchOperations } from '../derived-state/index.js'
 import {
   blockedStop,
   directAddressOf,
   equal,
   hostnameOf,
   isLostNode,
-  isRunInProgress,
   isRunning,
-  isScheduledProjectJob,
-  moveBlocker,
-  runsText,
   type StopRefusal,
   stopRefusal,
-  switchOperations,
   timestamp,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
+import { isRunInProgress, isScheduledProjectJob, runsText } from '../project-policy/index.js'
 import {
   asMember,
   hasGroupData,

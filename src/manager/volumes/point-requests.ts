@@ -9,8 +9,9 @@ import {
 } from '#proto'
 import { pointRetentionMs } from '../../common/rules/restore-points.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { clusterMs, equal, isDeploying, isPhaseRunning } from '../objects/index.js'
+import { clusterMs, equal, isDeploying } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
+import { isPhaseRunning } from '../project-policy/index.js'
 import type { VolumeUse } from '../volume-model/index.js'
 import {
   currentCopy,

@@ -2,7 +2,8 @@
 
 import { MoveVolumeRequest, type QueuedMove } from '#proto'
 import { ShoalError } from '../../common/index.js'
-import { queuedMoveBlocker, timestamp } from '../objects/index.js'
+import { queuedMoveBlocker } from '../derived-state/index.js'
+import { timestamp } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import { saveVolume, volumeName } from '../volume-model/index.js'
 import { beginMove } from './begin-move.js'

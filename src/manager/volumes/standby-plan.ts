@@ -2,20 +2,19 @@
 import { type Timestamp, type Volume, VolumeMove, VolumeStandby, VolumeState } from '#proto'
 import { moveFields } from '../../common/rules/move-kind.js'
 import { imagesOfTask } from '../../common/rules/task-images.js'
+import { claimHolders, isMovedByReboot } from '../derived-state/index.js'
 import {
-  claimHolders,
   clusterMs,
   directAddressOf,
   equal,
   isDeploying,
   isDrained,
   isLostNode,
-  isMovedByReboot,
-  isPhaseRunning,
   millis,
   stackOf,
 } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
+import { isPhaseRunning } from '../project-policy/index.js'
 import type { VolumeIndex } from '../volume-model/index.js'
 import {
   chooseStandby,

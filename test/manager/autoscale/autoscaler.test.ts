@@ -5,9 +5,10 @@ import { Autoscaler, decisionText } from '../../../src/manager/autoscale/index.j
 import { autoscaleProblems } from '../../../src/manager/autoscale/problems.js'
 import { type Measurement, recommend } from '../../../src/manager/autoscale/recommendation.js'
 import { ServiceControl } from '../../../src/manager/control/services.js'
+import { serviceStatuses } from '../../../src/manager/derived-state/index.js'
 import { explainService } from '../../../src/manager/explain/explain.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
-import { desiredReplicas, serviceStatuses, statusMs } from '../../../src/manager/objects/index.js'
+import { desiredReplicas, statusMs } from '../../../src/manager/objects/index.js'
 import { UsageCollector } from '../../../src/manager/usage/collector.js'
 import { MS, RUNS, startCluster, type TestCluster } from '../support/cluster.js'
 

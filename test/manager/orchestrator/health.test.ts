@@ -19,7 +19,7 @@ import {
 } from '#proto'
 import { runAtOnce } from '../../../src/common/index.js'
 import { ServiceControl } from '../../../src/manager/control/services.js'
-import { type ConditionScope, serviceCondition } from '../../../src/manager/objects/index.js'
+import { type ConditionScope, serviceCondition } from '../../../src/manager/derived-state/index.js'
 import { MS, RUNS, type ServiceOptions, startCluster } from '../support/cluster.js'
 
 const { FAILURE_PAUSE, FAILURE_ROLLBACK } = UpdateFailureAction

@@ -2,9 +2,9 @@ import test, { type ExecutionContext } from 'ava'
 import { JobResult, Overlap, Schedule, ServiceAction } from '#proto'
 import { runAtOnce } from '../../../src/common/index.js'
 import { ignoredLabels } from '../../../src/common/rules/known-labels.js'
+import { serviceCondition } from '../../../src/manager/derived-state/index.js'
 import { jobs } from '../../../src/manager/jobs/index.js'
 import { blockedJobProblems } from '../../../src/manager/jobs/problems.js'
-import { serviceCondition } from '../../../src/manager/objects/index.js'
 import { RUNS, type ServiceOptions, startCluster } from '../support/cluster.js'
 
 const MINUTE = 60_000

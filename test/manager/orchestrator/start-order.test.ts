@@ -9,7 +9,8 @@ import {
   TaskEndReason,
   TaskState,
 } from '#proto'
-import { DEPENDENCY_WAIT_MS, isTerminal, isWanted } from '../../../src/manager/objects/index.js'
+import { isTerminal, isWanted } from '../../../src/manager/objects/index.js'
+import { DEPENDENCY_WAIT_MS } from '../../../src/manager/project-policy/index.js'
 import { RUNS, startCluster, type TestCluster } from '../support/cluster.js'
 import { annotations } from '../support/service-spec.js'
 

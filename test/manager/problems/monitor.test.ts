@@ -11,7 +11,7 @@ import {
   UpdateStatus,
 } from '#proto'
 import { runAtOnce, UNFINISHED_SWITCH_LABEL } from '../../../src/common/index.js'
-import { serviceStatuses } from '../../../src/manager/objects/index.js'
+import { serviceStatuses } from '../../../src/manager/derived-state/index.js'
 import type { ProblemRule, StatusSource } from '../../../src/manager/problems/index.js'
 import { RecentTasks } from '../../../src/manager/problems/recent-tasks.js'
 import { RUNS, startCluster, type TestCluster } from '../support/cluster.js'

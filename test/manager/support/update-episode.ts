@@ -9,7 +9,8 @@ import {
   UpdateState,
 } from '#proto'
 import { runAtOnce } from '../../../src/common/index.js'
-import { isStable, isUpdating, serviceCondition, stateOf } from '../../../src/manager/objects/index.js'
+import { serviceCondition } from '../../../src/manager/derived-state/index.js'
+import { isStable, isUpdating, stateOf } from '../../../src/manager/objects/index.js'
 import { MS, RUNS, TestCluster } from './cluster.js'
 
 const MONITOR_MS = 10_000

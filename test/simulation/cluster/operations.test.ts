@@ -11,7 +11,8 @@ import {
   VolumeRequest,
 } from '#proto'
 import { alertOf } from '../../../src/manager/alerts/state.js'
-import { listOperations, type Operation } from '../../../src/manager/objects/index.js'
+import { listOperations } from '../../../src/manager/derived-state/index.js'
+import type { Operation } from '../../../src/manager/objects/index.js'
 import { unavailability } from '../../../src/manager/volume-model/availability.js'
 import { listVolumes } from '../../../src/manager/volume-model/listing.js'
 import { VolumeIndex } from '../../../src/manager/volume-model/volume-index.js'

@@ -1,6 +1,6 @@
 // The restore point that shows how much a migration rewrites on a rehearsal's copy. Pure.
 import { type Deployment, RestorePointRequest } from '#proto'
-import { phaseNamed } from '../../objects/index.js'
+import { phaseNamed } from '../../project-policy/index.js'
 import type { Transaction } from '../../store/index.js'
 import { volumeObject } from '../../volume-model/index.js'
 import { copyOf } from '../projects/copy-record.js'

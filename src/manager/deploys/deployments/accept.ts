@@ -21,15 +21,8 @@ import {
 } from '../../../common/index.js'
 import { printable } from '../../../common/printable.js'
 import { isOfProject } from '../../../common/rules/listening.js'
-import {
-  checkNewLabels,
-  equal,
-  phaseNamed,
-  requireManagers,
-  runsOnce,
-  stackOf,
-  withPayloadIds,
-} from '../../objects/index.js'
+import { checkNewLabels, equal, requireManagers, runsOnce, stackOf, withPayloadIds } from '../../objects/index.js'
+import { phaseNamed } from '../../project-policy/index.js'
 import { checkQuotas } from '../../quotas/index.js'
 import { isRestricted, requireStack } from '../../stack-policy/index.js'
 import type { ReadView } from '../../store/index.js'

@@ -13,21 +13,23 @@ import {
 } from '#proto'
 import { conflict, notFound } from '../../../common/index.js'
 import {
-  activeCutover,
-  changesRelease,
-  closingDeployment,
   equal,
   hasRollback,
   isDeploying,
   isOneOffService,
   millis,
-  needsCompletion,
-  restoresOf,
   runsOnce,
   stackOf,
   withMinAvailableOf,
 } from '../../objects/index.js'
 import { migrationRollbackAdvice } from '../../problems/index.js'
+import {
+  activeCutover,
+  changesRelease,
+  closingDeployment,
+  needsCompletion,
+  restoresOf,
+} from '../../project-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { findVolume } from '../../volume-model/index.js'
 import { cancelMove } from '../../volumes/commands.js'

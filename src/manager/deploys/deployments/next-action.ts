@@ -15,15 +15,8 @@ import {
 import { STILL_STARTING } from '../../../common/api/deployment.js'
 import type { PhaseName } from '../../../common/api/project-plan.js'
 import { isOfProject } from '../../../common/rules/listening.js'
-import {
-  activeCutover,
-  clusterMs,
-  deploymentPart,
-  hasRollback,
-  isDeploying,
-  phaseRule,
-  startsWhenOpen,
-} from '../../objects/index.js'
+import { clusterMs, hasRollback, isDeploying } from '../../objects/index.js'
+import { activeCutover, deploymentPart, phaseRule, startsWhenOpen } from '../../project-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { stopWriters } from '../../volume-model/index.js'
 import {

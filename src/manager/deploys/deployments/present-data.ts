@@ -1,6 +1,7 @@
 // Stores the releases of a project's data (docs/internals/deployments.md, "The release of the data").
 import type { ProjectRecord } from '#proto'
-import { appliedRestores, equal, isDeploying, millis } from '../../objects/index.js'
+import { equal, isDeploying, millis } from '../../objects/index.js'
+import { appliedRestores } from '../../project-policy/index.js'
 import { projectData } from '../../releases/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 

@@ -15,17 +15,9 @@ import { truncated } from '../../../common/printable.js'
 import { isOfProject } from '../../../common/rules/listening.js'
 import { remedy, step } from '../../../common/rules/remedy.js'
 import { announcePastProblem } from '../../alerts/index.js'
-import {
-  clusterMs,
-  hasSucceeded,
-  hasUnreleasedCutover,
-  millis,
-  phaseNamed,
-  phaseRule,
-  stackRevisions,
-  usesGateway,
-} from '../../objects/index.js'
+import { clusterMs, hasSucceeded, millis, stackRevisions, usesGateway } from '../../objects/index.js'
 import type { Problem } from '../../problems/contract.js'
+import { hasUnreleasedCutover, phaseNamed, phaseRule } from '../../project-policy/index.js'
 import type { Transaction } from '../../store/index.js'
 import { discardPartialCopy } from '../projects/copy-record.js'
 import { recordFailedJobs } from '../projects/failed-jobs.js'

@@ -1,6 +1,7 @@
 import type { ProjectRecord } from '#proto'
 import { newObjectId, ShoalError, type Timer } from '../../../common/index.js'
-import { dueRestore, hasSucceeded, runsOnce, WorkLoop } from '../../objects/index.js'
+import { hasSucceeded, runsOnce, WorkLoop } from '../../objects/index.js'
+import { dueRestore } from '../../project-policy/index.js'
 import type { StoreEvent } from '../../store/index.js'
 import { isBeingCleared } from '../projects/copy-record.js'
 import { dueLabels, liveLabels, withDataLabels } from '../projects/pending-protection.js'

@@ -1,7 +1,8 @@
 // Runs the phases of rehearsed deployments (docs/internals/rehearsals.md).
 import { type Deployment, PhaseState, StopPreparation, type Volume } from '#proto'
 import { isKind, newObjectId, ShoalError } from '../../../common/index.js'
-import { activeCutover, equal, managersSupport } from '../../objects/index.js'
+import { equal, managersSupport } from '../../objects/index.js'
+import { activeCutover } from '../../project-policy/index.js'
 import type { ReadView, Store, Transaction } from '../../store/index.js'
 import { lacksDeployData } from '../../volume-model/index.js'
 import type { ProjectModules } from '../projects/phase-contract.js'

@@ -1,6 +1,6 @@
 // Stores the deployment of a restore or an adoption (docs/internals/deployments.md, "Restores").
 import { DataRestore, Deployment, DeploymentOptions, DeploymentState, ProjectDeployment } from '#proto'
-import { changesRelease, dueRestore, restoresOf } from '../../objects/index.js'
+import { changesRelease, dueRestore, restoresOf } from '../../project-policy/index.js'
 import type { Transaction } from '../../store/index.js'
 import { phasesAfterRestore } from '../projects/protection-phases.js'
 import { updateRecord } from '../projects/record.js'

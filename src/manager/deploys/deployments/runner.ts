@@ -7,7 +7,8 @@ import {
   PhaseState,
 } from '#proto'
 import { isKind, KeyedMutex, Mutex, matchesStack, runInSlices, ShoalError, type Timer } from '../../../common/index.js'
-import { activeCutover, isDeploying, WorkLoop } from '../../objects/index.js'
+import { isDeploying, WorkLoop } from '../../objects/index.js'
+import { activeCutover } from '../../project-policy/index.js'
 import type { ProjectModules } from '../projects/phase-contract.js'
 import { beginUndo, takeoverOf } from '../projects/phases.js'
 import { updateRecord } from '../projects/record.js'

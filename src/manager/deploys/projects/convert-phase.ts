@@ -11,7 +11,8 @@ import {
   VolumeState,
 } from '#proto'
 import { labelledSizeBytes, ShoalError } from '../../../common/index.js'
-import { clusterMs, hostnameOf, isJob, isWanted, millis, phaseNamed, stateOf } from '../../objects/index.js'
+import { clusterMs, hostnameOf, isJob, isWanted, millis, stateOf } from '../../objects/index.js'
+import { phaseNamed } from '../../project-policy/index.js'
 import { checkCopyQuota } from '../../quotas/copy-check.js'
 import { isRestricted } from '../../stack-policy/index.js'
 import { authorizeConversion } from '../../stack-policy/volume-copies.js'

@@ -18,7 +18,8 @@ import {
   imageSource,
   taggedName,
 } from '../../../common/rules/project-images.js'
-import { equal, hasRollback, runsOnce, serviceCondition } from '../../objects/index.js'
+import { serviceCondition } from '../../derived-state/index.js'
+import { equal, hasRollback, runsOnce } from '../../objects/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { deployStepsOf, isApplied, nameOf, runningDeployment, serviceNamed, servicesOf } from '../stacks/steps.js'
 import { storedSpec } from '../stacks/stored-spec.js'

@@ -11,7 +11,7 @@ import {
 } from '#proto'
 import type { PhaseName } from '../../../common/api/project-plan.js'
 import { truncated } from '../../../common/printable.js'
-import { phaseNamed, phaseRule } from '../../objects/index.js'
+import { phaseNamed, phaseRule } from '../../project-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { recordHostPaths, updateRecord } from './record.js'
 

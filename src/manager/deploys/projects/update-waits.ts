@@ -1,6 +1,7 @@
 // Decides what a scheduled update waits for (docs/internals/operations.md, "Who waits for whom"). Pure.
 import type { Timestamp } from '#proto'
-import { claimHolders, millis, type Operation, volumeClaims } from '../../objects/index.js'
+import { claimHolders } from '../../derived-state/index.js'
+import { millis, type Operation, volumeClaims } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import { VolumeIndex } from '../../volume-model/index.js'
 import { servicesOf } from '../stacks/steps.js'

@@ -1,6 +1,7 @@
 // Opens the published ports that a cutover has closed (docs/internals/rehearsals.md, "Published ports"). Only on the leader.
 import type { Task } from '#proto'
-import { isTerminal, mustClosePorts, stackOf } from '../../objects/index.js'
+import { isTerminal, stackOf } from '../../objects/index.js'
+import { mustClosePorts } from '../../project-policy/index.js'
 import type { ReadView, Store } from '../../store/index.js'
 import { writeEach } from '../stacks/steps.js'
 

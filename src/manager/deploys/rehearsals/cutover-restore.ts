@@ -4,7 +4,8 @@ import { CutoverState, type Deployment, PhaseState, type Volume } from '#proto'
 import { conflict } from '../../../common/index.js'
 import { isRestorePending } from '../../../common/rules/move-kind.js'
 import { NO_VERSION } from '../../../common/rules/source-label.js'
-import { activeCutover, closingDeployment, clusterMs, needsCompletion, phaseNamed } from '../../objects/index.js'
+import { clusterMs } from '../../objects/index.js'
+import { activeCutover, closingDeployment, needsCompletion, phaseNamed } from '../../project-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import {
   isHomeWorking,

@@ -2,15 +2,8 @@
 import { type DeploymentStep, MountType, type Rehearsal, type ServiceSpec, StepAction } from '#proto'
 import { isCacheOrQueue, isSqlDatabase, REDIS, storeOfImage } from '../../../common/rules/data-stores.js'
 import { relaxesCommits } from '../../../common/rules/store-settings.js'
-import {
-  isReachable,
-  isStopped,
-  managersSupport,
-  type OrderedService,
-  projectOrder,
-  runsDataStore,
-  runsOnce,
-} from '../../objects/index.js'
+import { managersSupport, runsOnce } from '../../objects/index.js'
+import { isReachable, isStopped, type OrderedService, projectOrder, runsDataStore } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { mountsOf } from '../projects/record.js'
 import { isExpectedToComplete } from '../stacks/active-services.js'

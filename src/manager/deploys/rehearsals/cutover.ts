@@ -24,15 +24,8 @@ import { DEFAULT_POINT_RETENTION_MS, pointRetentionMs } from '../../../common/ru
 import { isGroup } from '../../../common/rules/volume-kind.js'
 import { closeRoutes, closureStatus } from '../../gateway/closures.js'
 import { HOLD_DRAIN_MAX_MS } from '../../gateway/options.js'
-import {
-  activeCutover,
-  clusterMs,
-  deploymentPart,
-  hasSameCopies,
-  hostnameOf,
-  isLostNode,
-  runsOnce,
-} from '../../objects/index.js'
+import { clusterMs, hostnameOf, isLostNode, runsOnce } from '../../objects/index.js'
+import { activeCutover, deploymentPart, hasSameCopies } from '../../project-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import {
   awaitsPointReport,

@@ -3,7 +3,8 @@ import type { ServiceSpec } from '#proto'
 import type { UpdateGap } from '../../../common/api/update-safety.js'
 import { secondsText } from '../../../common/index.js'
 import { expectedHoldMs, HOLD_MS_MAX, holdMsOf, isNoHold } from '../../../common/rules/request-hold.js'
-import { holdLabelOf, usesGateway } from '../../objects/index.js'
+import { usesGateway } from '../../objects/index.js'
+import { holdLabelOf } from '../../project-policy/index.js'
 
 /** A proposed hold is this multiple of the start, since production also has to stop and to take a restore point. */
 const PROPOSAL_FACTOR = 1.5

@@ -2,19 +2,14 @@
 import { CutoverState, type Deployment, DeploymentState, type Task, TaskEndReason, TaskState } from '#proto'
 import { listOf } from '../../../common/list-of.js'
 import { awaitsResponse, isStartingUp } from '../../../common/rules/startup.js'
+import { clusterMs, endReason, isCrashLoop, isWanted, stateOf, statusMs } from '../../objects/index.js'
 import {
   activeCutover,
-  clusterMs,
-  endReason,
-  isCrashLoop,
-  isWanted,
   lateServicesOf,
   lateServicesOnCopy,
   ownerOfCopy,
   phaseNamed,
-  stateOf,
-  statusMs,
-} from '../../objects/index.js'
+} from '../../project-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { withPhase } from '../projects/phases.js'
 import { isWaiting, nameOf, servicesOf, stepsOf } from '../stacks/steps.js'

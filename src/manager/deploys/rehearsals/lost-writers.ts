@@ -1,7 +1,6 @@
 // Finds the tasks whose loss may have left the data of a cutover half-migrated (docs/internals/rehearsals.md, "Tasks"). Pure.
 import { type Deployment, type Task, TaskEndReason } from '#proto'
 import {
-  activeCutover,
   clusterMs,
   createdMs,
   endReason,
@@ -9,9 +8,9 @@ import {
   isLostNode,
   isTerminal,
   isWanted,
-  phaseNamed,
   runsOnce,
 } from '../../objects/index.js'
+import { activeCutover, phaseNamed } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { homeUses } from '../../volume-model/index.js'
 import { servicesOf } from '../stacks/steps.js'

@@ -1,7 +1,8 @@
 // The phase "monitor", in which a cutover whose routes have opened waits for its late services and its error rate. Pure.
 import { type Deployment, type DeploymentPhase, type DeploymentStep, PhaseState, StepAction, StepState } from '#proto'
 import { listOf } from '../../../common/list-of.js'
-import { clusterMs, isWanted, phaseNamed } from '../../objects/index.js'
+import { clusterMs, isWanted } from '../../objects/index.js'
+import { phaseNamed } from '../../project-policy/index.js'
 import { errorLimitOf, errorLimitResult, errorRateText, failingReleaseWarning } from '../../releases/index.js'
 import type { Transaction } from '../../store/index.js'
 import { errorOfSteps, isWaiting, nameOf, servicesOf, stepsOf } from '../stacks/steps.js'

@@ -1,7 +1,8 @@
 // Asks the nodes which of a stack's services have connections to the outside (docs/internals/rehearsals.md, "Tunnels"). Only on the leader.
 import { CutoverState, type Deployment, type Task, TaskState } from '#proto'
 import type { StackConnectionsJson } from '../../../common/api/rehearsal.js'
-import { activeCutover, isLostNode, isTerminal, stateOf } from '../../objects/index.js'
+import { isLostNode, isTerminal, stateOf } from '../../objects/index.js'
+import { activeCutover } from '../../project-policy/index.js'
 import type { Store } from '../../store/index.js'
 import { askNode, type NodeModules } from '../projects/nodes.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'

@@ -1,7 +1,8 @@
 // The phase "check" of a cutover: production has to do what the copy has done (docs/internals/rehearsals.md, "Probes").
 import { type Deployment, ProbeResults, StepAction } from '#proto'
 import { EPHEMERAL_PORT_MIN, NO_RESPONSE } from '../../../common/rules/startup.js'
-import { isRunning, isStopped, readyLimitMs, waitsForRelease } from '../../objects/index.js'
+import { isRunning } from '../../objects/index.js'
+import { isStopped, readyLimitMs, waitsForRelease } from '../../project-policy/index.js'
 import { verificationsOf } from '../../releases/index.js'
 import { hasExited, isExpectedToComplete } from '../stacks/active-services.js'
 import { nameOf, servicesOf, stepsOf } from '../stacks/steps.js'

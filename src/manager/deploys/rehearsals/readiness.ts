@@ -7,13 +7,13 @@ import {
   isLostNode,
   isReady,
   isStable,
-  isStopped,
   isUnready,
   isUnschedulable,
   isWanted,
   NANOS_PER_MS,
   stateOf,
 } from '../../objects/index.js'
+import { isStopped } from '../../project-policy/index.js'
 import type { CheckFailure, CheckModules, OnWait } from './domain-checks.js'
 import { observeService } from './observed-services.js'
 import { limitText, waitText } from './probe-rules.js'

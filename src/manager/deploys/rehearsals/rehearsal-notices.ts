@@ -2,7 +2,7 @@
 
 import { type Deployment, type ServiceSpec, StepAction } from '#proto'
 import { gapText } from '../../../common/api/update-safety.js'
-import { phaseNamed } from '../../objects/index.js'
+import { phaseNamed } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { omittedOf } from '../copies/copied-service.js'
 import { specsWith } from '../projects/removals.js'

@@ -4,7 +4,8 @@ import { REHEARSAL_RESULTS, type RehearsalJson } from '../../../common/api/rehea
 import type { RehearsalStatusJson } from '../../../common/api/status.js'
 import { secondsText } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
-import { activeCutover, hasRollback, isDeploying, phaseNamed } from '../../objects/index.js'
+import { hasRollback, isDeploying } from '../../objects/index.js'
+import { activeCutover, phaseNamed } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { pageOf } from './probe-rules.js'
 

@@ -2,7 +2,8 @@
 import { MountType, type Network, NodeState, type ServiceSpec, type Volume } from '#proto'
 import { hasRehearseSetting } from '../../../common/rules/rehearse-setting.js'
 import { closureObstacle } from '../../gateway/closures.js'
-import { hostnameOf, isJob, isStopped, isTerminal, networksOf, stackOf, usesGateway } from '../../objects/index.js'
+import { hostnameOf, isJob, isTerminal, networksOf, stackOf, usesGateway } from '../../objects/index.js'
+import { isStopped } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import {
   homeUses,

@@ -7,19 +7,16 @@ import { JOB_WAIT_MS } from '../../../common/api/deployment.js'
 import type { PlanWarning } from '../../../common/api/project-plan.js'
 import { secondsText } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
+import { clusterMs, createdMs, isScheduledUpdate, runsOnce } from '../../objects/index.js'
 import {
-  clusterMs,
-  createdMs,
   deploymentPart,
   isRunInProgress,
   isScheduledProjectJob,
-  isScheduledUpdate,
   oneOffText,
   phaseNamed,
   runningOneOffTasks,
-  runsOnce,
   runsText,
-} from '../../objects/index.js'
+} from '../../project-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { withPhase } from '../projects/phases.js'
 import { UPDATE_WAIT_MS, updateBlocker } from '../projects/update-waits.js'

@@ -1,7 +1,8 @@
 // What the leader asks of the nodes before a cutover stops anything: the images, the open ports and the connections. Only on the leader.
 import { type Deployment, MountType, NodeAvailability, type ServiceSpec, type StopPreparation } from '#proto'
 import { imagesOfTask } from '../../../common/rules/task-images.js'
-import { clusterMs, holdsNode, hostnameOf, isJob, isLostNode, isReachable, matchingNodes } from '../../objects/index.js'
+import { clusterMs, holdsNode, hostnameOf, isJob, isLostNode, matchingNodes } from '../../objects/index.js'
+import { isReachable } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { findVolume } from '../../volume-model/index.js'
 import { askNode } from '../projects/nodes.js'

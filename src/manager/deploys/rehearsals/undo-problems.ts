@@ -1,7 +1,7 @@
 // The problem of a cutover whose data cannot be restored. Pure.
 import { discarding, remedy, step } from '../../../common/rules/remedy.js'
-import { activeCutover } from '../../objects/index.js'
 import type { Problem, ProblemRule } from '../../problems/contract.js'
+import { activeCutover } from '../../project-policy/index.js'
 
 export const undoProblems: ProblemRule = (view) =>
   view.list('deployment').flatMap((deployment): Problem[] => {

@@ -15,6 +15,7 @@ import {
 import type { Steps } from '../../../common/index.js'
 import type { ServiceCondition } from '../../../common/rules/service-condition.js'
 import { isEquivalent } from '../../../common/rules/spec-normal-form.js'
+import { serviceCondition } from '../../derived-state/index.js'
 import {
   equal,
   hasEndedByItself,
@@ -25,7 +26,6 @@ import {
   isRunning,
   isStable,
   isUpdating,
-  serviceCondition,
   stackOf,
   stackRevisions,
   withoutConstantHostname,

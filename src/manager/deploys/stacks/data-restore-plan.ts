@@ -8,20 +8,16 @@ import {
   type Timestamp,
 } from '#proto'
 import { isRestorePending } from '../../../common/rules/move-kind.js'
+import { clusterMs, isJob, isLostNode, millis, volumeJobId } from '../../objects/index.js'
 import {
   backupRunOf,
   changedServiceIds,
   changesRelease,
-  clusterMs,
   deploymentPart,
   hasDataOf,
-  isJob,
-  isLostNode,
-  millis,
   RESTORE_JOBS_LIMIT_MS,
   restoresOf,
-  volumeJobId,
-} from '../../objects/index.js'
+} from '../../project-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { findVolume, requireDataOnStandby, stopWriters, VolumeIndex } from '../../volume-model/index.js'
 import { cancelMove } from '../../volumes/commands.js'

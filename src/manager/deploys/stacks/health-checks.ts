@@ -14,16 +14,8 @@ import { FIRST_LISTEN_WAIT_MS, missingFirstPort } from '../../../common/rules/fi
 import { awaitsHealthCheck, healthCheckSource } from '../../../common/rules/health-checks.js'
 import { isOfProject } from '../../../common/rules/listening.js'
 import type { ServiceCondition } from '../../../common/rules/service-condition.js'
-import {
-  activeCutover,
-  DEPENDENCY_WAIT_MS,
-  isDirty,
-  isRunning,
-  isTerminal,
-  isWanted,
-  startsWhenOpen,
-  statusMs,
-} from '../../objects/index.js'
+import { isDirty, isRunning, isTerminal, isWanted, statusMs } from '../../objects/index.js'
+import { activeCutover, DEPENDENCY_WAIT_MS, startsWhenOpen } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { hasFailed, isApplied, serviceNamed } from './steps.js'
 

@@ -17,25 +17,27 @@ import { someOf } from '../../../common/list-of.js'
 import { isOfProject } from '../../../common/rules/listening.js'
 import type { ServiceCondition } from '../../../common/rules/service-condition.js'
 import {
-  activeCutover,
   clusterMs,
-  DEPENDENCY_WAIT_MS,
-  hasStartedLate,
   hostnameOf,
   isJob,
   isLostNode,
   isTerminal,
+  runsOnce,
+  stackOf,
+  stateOf,
+  usesGateway,
+} from '../../objects/index.js'
+import {
+  activeCutover,
+  DEPENDENCY_WAIT_MS,
+  hasStartedLate,
   lateServicesOnCopy,
   ownerOfCopy,
   projectOrder,
   runsDataStore,
-  runsOnce,
-  stackOf,
   startsWhenOpen,
-  stateOf,
-  usesGateway,
   waitsForRelease,
-} from '../../objects/index.js'
+} from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { type Conditions, judged } from './convergence.js'
 import { awaitedCheckText, dependencyHealth, excusedDependency, withUnverifiedWarning } from './health-checks.js'

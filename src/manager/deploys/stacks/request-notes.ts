@@ -2,7 +2,8 @@
 import { type Deployment, DeploymentState, type DeploymentStep, type Service, StepAction, UpdateOrder } from '#proto'
 import { secondsText } from '../../../common/index.js'
 import type { ServiceCondition } from '../../../common/rules/service-condition.js'
-import { activeCutover, clusterMs, desiredReplicas, isRunning, usesGateway } from '../../objects/index.js'
+import { clusterMs, desiredReplicas, isRunning, usesGateway } from '../../objects/index.js'
+import { activeCutover } from '../../project-policy/index.js'
 import { errorLimitResult, errorRateText, failingReleaseWarning } from '../../releases/index.js'
 import type { ReadView } from '../../store/index.js'
 

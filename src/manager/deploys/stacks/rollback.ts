@@ -8,16 +8,8 @@ import {
   type StepDependency,
 } from '#proto'
 import { isOfProject } from '../../../common/rules/listening.js'
-import {
-  activeCutover,
-  equal,
-  hasSucceeded,
-  hasUnreleasedCutover,
-  isPaused,
-  isWanted,
-  runsOnce,
-  withPayloadIds,
-} from '../../objects/index.js'
+import { equal, hasSucceeded, isPaused, isWanted, runsOnce, withPayloadIds } from '../../objects/index.js'
+import { activeCutover, hasUnreleasedCutover } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { changesFilesOf } from '../../volume-model/index.js'
 import { keepOrResumeStep, keepStep } from './convergence.js'

@@ -3,17 +3,14 @@ import { type Deployment, type DeploymentStep, type Service, StepAction, StepSta
 import { listOf } from '../../../common/list-of.js'
 import { isOfProject } from '../../../common/rules/listening.js'
 import { isEquivalent } from '../../../common/rules/spec-normal-form.js'
+import { clusterMs, createdMs, isReady, runsOnce } from '../../objects/index.js'
 import {
-  clusterMs,
-  createdMs,
-  isReady,
   isRunInProgress,
   isScheduledProjectJob,
   keepsData,
   runningOrder,
   runsDataStore,
-  runsOnce,
-} from '../../objects/index.js'
+} from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { deploymentText } from './deployer-text.js'
 import { deployStepsOf, isApplied, nameOf, serviceNamed, servicesOf } from './steps.js'

@@ -15,7 +15,6 @@ import {
   startupText,
 } from '../../../common/rules/startup.js'
 import {
-  activeCutover,
   clusterMs,
   DEFAULT_MONITOR_MS,
   isJob,
@@ -24,11 +23,9 @@ import {
   isUnready,
   joinsGateway,
   millis,
-  ownerOfCopy,
-  readyLimitMs,
-  startLimitMs,
   statusMs,
 } from '../../objects/index.js'
+import { activeCutover, ownerOfCopy, readyLimitMs, startLimitMs } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 
 /** How long a ready task may answer "/" or its check with an error before its update has failed, in ms. */

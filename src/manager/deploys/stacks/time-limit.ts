@@ -1,6 +1,7 @@
 // Decides how long a deployment waits for its services (docs/internals/operations.md, "Deadlines"). Pure.
 import { type Deployment, DeploymentState } from '#proto'
-import { activeCutover, isScheduledUpdate, startLimitMs } from '../../objects/index.js'
+import { isScheduledUpdate } from '../../objects/index.js'
+import { activeCutover, startLimitMs } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { findVolume, pointsOf } from '../../volume-model/index.js'
 

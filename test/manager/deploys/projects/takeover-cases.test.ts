@@ -10,7 +10,7 @@ import { checkPartialTakeover } from '../../../../src/manager/deploys/projects/p
 import { withPhase } from '../../../../src/manager/deploys/projects/phases.js'
 import { TakeoverAttempt } from '../../../../src/manager/deploys/projects/takeover.js'
 import { planTakeover, startOrder } from '../../../../src/manager/deploys/projects/takeover-plan.js'
-import { phaseNamed } from '../../../../src/manager/objects/index.js'
+import { phaseNamed } from '../../../../src/manager/project-policy/index.js'
 import type { Transaction } from '../../../../src/manager/store/index.js'
 import { type NodeCall, runStep } from '../../support/leader-step.js'
 import { GROUP, member, network, oneOffService, oneOffTask, record } from '../../support/project.js'

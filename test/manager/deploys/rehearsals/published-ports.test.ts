@@ -3,7 +3,7 @@ import * as proto from '#proto'
 import { CutoverState, DeploymentState } from '#proto'
 import { restoreObstacle } from '../../../../src/manager/deploys/rehearsals/restore-obstacles.js'
 import { specsOf } from '../../../../src/manager/deploys/stacks/revisions.js'
-import { mustClosePorts } from '../../../../src/manager/objects/index.js'
+import { mustClosePorts } from '../../../../src/manager/project-policy/index.js'
 import { type Change, put, service, task } from '../../support/state.js'
 import { testTable } from '../../support/table.js'
 

@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava'
 import { runningDeployment } from '../../../../src/manager/deploys/stacks/steps.js'
 import { waitReason } from '../../../../src/manager/deploys/updates/waits.js'
-import { closingDeployment } from '../../../../src/manager/objects/index.js'
+import { closingDeployment } from '../../../../src/manager/project-policy/index.js'
 import { Checkout } from '../operator/checkout.js'
 import type { CommandOptions, CommandResult, RunningCommand } from '../operator/contract.js'
 import { simulate } from '../run.js'

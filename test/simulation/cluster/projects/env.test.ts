@@ -2,7 +2,7 @@
 import { DeployRequest, ProjectManifest, ProjectRequest } from '#proto'
 import { FEATURES } from '../../../../src/common/rules/features.js'
 import { checkEnvVersion } from '../../../../src/manager/deploys/env/deploy.js'
-import { requireStoredFeatures } from '../../../../src/manager/objects/stored-features.js'
+import { requireStoredFeatures } from '../../../../src/manager/derived-state/stored-features.js'
 import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'
 import type { Simulation } from '../simulation.js'

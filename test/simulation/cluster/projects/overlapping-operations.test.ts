@@ -1,4 +1,5 @@
-import { activeBackupRun, closingDeployment } from '../../../../src/manager/objects/index.js'
+import { activeBackupRun } from '../../../../src/manager/objects/index.js'
+import { closingDeployment } from '../../../../src/manager/project-policy/index.js'
 import { BackupOperations } from '../model/backup-node.js'
 import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'

@@ -1,7 +1,7 @@
 // How the services of a project start together, and when they are ready (docs/reference/projects.md, "Starts and exits").
 import test from 'ava'
 import { ReleaseState, ResponseCounts } from '#proto'
-import { activeCutover } from '../../../../src/manager/objects/index.js'
+import { activeCutover } from '../../../../src/manager/project-policy/index.js'
 import type { Behaviour, Container } from '../model/container.js'
 import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'

@@ -1,7 +1,8 @@
 // The order in which operations stop a project, what they wait for, and what they hold meanwhile.
 import test from 'ava'
 import { CutoverState, JobResult } from '#proto'
-import { activeCutover, isReady } from '../../../../src/manager/objects/index.js'
+import { isReady } from '../../../../src/manager/objects/index.js'
+import { activeCutover } from '../../../../src/manager/project-policy/index.js'
 import type { Behaviour } from '../model/container.js'
 import { Gateways } from '../model/gateway-holds.js'
 import { Checkout } from '../operator/checkout.js'

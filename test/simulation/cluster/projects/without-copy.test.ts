@@ -1,7 +1,7 @@
 // Updates that no copy can rehearse: which of them the cutover deploys alone, and what `protect`, the plan and `check` say about that.
 import test from 'ava'
 import type { CheckJson, ChecklistJson } from '../../../../src/common/api/checklist.js'
-import { activeCutover } from '../../../../src/manager/objects/index.js'
+import { activeCutover } from '../../../../src/manager/project-policy/index.js'
 import type { Behaviour, Container } from '../model/container.js'
 import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'

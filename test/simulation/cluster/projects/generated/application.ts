@@ -1,16 +1,14 @@
 import { type Deployment, DeploymentState, RehearsalResult, type Task, TaskState, type Volume } from '#proto'
 import {
-  activeCutover,
-  closingDeployment,
   equal,
   isDeploying,
   isLostNode,
   isReady,
-  isStopped,
   isTerminal,
   isUpdating,
   stackOf,
 } from '../../../../../src/manager/objects/index.js'
+import { activeCutover, closingDeployment, isStopped } from '../../../../../src/manager/project-policy/index.js'
 import type { StoreEvent } from '../../../../../src/manager/store/index.js'
 import type { Behaviour, Container } from '../../model/container.js'
 import type { Simulation } from '../../simulation.js'

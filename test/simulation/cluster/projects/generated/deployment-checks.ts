@@ -1,5 +1,6 @@
 import { CutoverState, type Deployment, DeploymentState } from '#proto'
-import { activeCutover, isDeploying, needsCompletion } from '../../../../../src/manager/objects/index.js'
+import { isDeploying } from '../../../../../src/manager/objects/index.js'
+import { activeCutover, needsCompletion } from '../../../../../src/manager/project-policy/index.js'
 import type { Application, Operation } from './application.js'
 import { liveFile, variableOf } from './database.js'
 import { BAD_SETTING } from './project.js'

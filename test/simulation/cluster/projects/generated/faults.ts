@@ -1,5 +1,5 @@
 // Faults that are placed at a commit of an action, or in a state of its cutover.
-import { activeCutover } from '../../../../../src/manager/objects/index.js'
+import { activeCutover } from '../../../../../src/manager/project-policy/index.js'
 import { dataVolume } from './database.js'
 import { cutoverStateOf } from './deployment-checks.js'
 import { Findings } from './findings.js'

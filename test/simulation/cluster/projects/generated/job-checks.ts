@@ -1,5 +1,6 @@
 import type { Task } from '#proto'
-import { clusterMs, createdMs, isLostNode, isStopped, isWanted } from '../../../../../src/manager/objects/index.js'
+import { clusterMs, createdMs, isLostNode, isWanted } from '../../../../../src/manager/objects/index.js'
+import { isStopped } from '../../../../../src/manager/project-policy/index.js'
 import type { Application } from './application.js'
 import { dataVolume } from './database.js'
 import { operationOf } from './deployment-checks.js'

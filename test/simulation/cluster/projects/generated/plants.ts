@@ -6,19 +6,19 @@ export const PROJECT_PLANTS: Readonly<Record<string, CodeChange>> = {
   openPorts: {
     bug: 'a cutover leaves published ports open',
     check: 'undo',
-    file: 'manager/objects/cutover.js',
+    file: 'manager/project-policy/cutover.js',
     replace: ["return stack !== '' &&", "return !BUG && stack !== '' &&"],
   },
   earlyTunnel: {
     bug: 'a tunnel runs during a cutover',
     check: 'undo',
-    file: 'manager/objects/cutover.js',
+    file: 'manager/project-policy/cutover.js',
     replace: ['deployment.project.rehearsal.deferredServices.includes(', '!BUG && $&'],
   },
   earlyWorker: {
     bug: 'a worker runs during a cutover',
     check: 'undo',
-    file: 'manager/objects/cutover.js',
+    file: 'manager/project-policy/cutover.js',
     replace: ['startsWhenOpen(deployment, spec.annotations.name)', '(!BUG && $&)'],
   },
   unsavedRedis: {

@@ -1,5 +1,5 @@
 import { CutoverState, type Deployment, type Volume } from '#proto'
-import { activeCutover, closingDeployment } from '../../../../../src/manager/objects/index.js'
+import { activeCutover, closingDeployment } from '../../../../../src/manager/project-policy/index.js'
 import type { Container } from '../../model/container.js'
 import type { Application } from './application.js'
 import { appendLine, linesOf, liveData, readFile } from './database.js'

@@ -1,5 +1,6 @@
 import { CutoverState, type Deployment } from '#proto'
-import { activeCutover, closingDeployment, hasRollback } from '../../../../../src/manager/objects/index.js'
+import { hasRollback } from '../../../../../src/manager/objects/index.js'
+import { activeCutover, closingDeployment } from '../../../../../src/manager/project-policy/index.js'
 import { pointsOf, wantsPoints } from '../../../../../src/manager/volume-model/index.js'
 import type { Application, Operation } from './application.js'
 import { dataVolume, liveFile, readFile, UNFINISHED } from './database.js'

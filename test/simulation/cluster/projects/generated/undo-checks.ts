@@ -1,5 +1,5 @@
 import { CutoverState, type Deployment } from '#proto'
-import { activeCutover, closingDeployment, hasSameCopies } from '../../../../../src/manager/objects/index.js'
+import { activeCutover, closingDeployment, hasSameCopies } from '../../../../../src/manager/project-policy/index.js'
 import type { Application } from './application.js'
 import { Findings } from './findings.js'
 import type { Program } from './programs.js'

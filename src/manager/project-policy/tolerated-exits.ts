@@ -13,15 +13,15 @@ import {
 } from '#proto'
 import { awaitsPort, isOfProject } from '../../common/rules/listening.js'
 import { nameInCopy } from '../../common/rules/sealed-copy.js'
-import { failuresInRow, isCrashLoop } from './crash-loop.js'
+import { failuresInRow, isCrashLoop } from '../objects/crash-loop.js'
+import { isDirty } from '../objects/outdated-task.js'
+import { isDeploying, stackOf } from '../objects/stack.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { createdMs, isJob, isTerminal, isWanted, stateOf, statusMs } from '../objects/task.js'
+import { endReason, hasEndedByItself, hasFailedByItself } from '../objects/task-health.js'
+import { clusterMs } from '../objects/time.js'
 import { closingDeployment, hasStartedLate, isClosing, waitsForRelease } from './cutover.js'
-import { isDirty } from './outdated-task.js'
 import { projectOrder } from './project-order.js'
-import { isDeploying, stackOf } from './stack.js'
-import type { ReadView } from './store-contract.js'
-import { createdMs, isJob, isTerminal, isWanted, stateOf, statusMs } from './task.js'
-import { endReason, hasEndedByItself, hasFailedByItself } from './task-health.js'
-import { clusterMs } from './time.js'
 
 /** How long a task that is not ready excuses the exits of others, in ms. */
 const EXCUSE_MAX_MS = 5 * 60_000

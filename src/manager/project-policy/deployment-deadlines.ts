@@ -4,12 +4,12 @@ import { type Cutover, CutoverState, type Deployment, type Timestamp } from '#pr
 import { labelledSizeBytes } from '../../common/index.js'
 import { PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
 import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
+import { type OperationStep, transferLimitMs } from '../objects/operation-contract.js'
+import { isDeploying } from '../objects/stack.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { stopGraceMs } from '../objects/task.js'
 import { storedSteps } from './client-stops.js'
-import { type OperationStep, transferLimitMs } from './operation-contract.js'
 import { isPhaseRunning } from './phases.js'
-import { isDeploying } from './stack.js'
-import type { ReadView } from './store-contract.js'
-import { stopGraceMs } from './task.js'
 
 type View = Pick<ReadView, 'get' | 'list' | 'byName'>
 

@@ -17,21 +17,21 @@ import {
 } from '#proto'
 import { conflict } from '../../common/index.js'
 import { isRestore, replacesData } from '../../common/rules/move-kind.js'
-import { VOLUME_JOB } from './backup-jobs.js'
-import { backupOperations } from './backup-operations.js'
-import { activeCutover } from './cutover.js'
-import { dueRestore, stoppedForRestore } from './data-restores.js'
-import { deploymentParts } from './deployment-operations.js'
-import { hostnameOf } from './nodes.js'
+import { VOLUME_JOB } from '../objects/backup-jobs.js'
+import { backupOperations } from '../objects/backup-operations.js'
+import { hostnameOf } from '../objects/nodes.js'
 import {
   type Operation,
   type OperationClaim,
   type OperationKind,
   volumeClaims,
   WAITS_FOR,
-} from './operation-contract.js'
-import { isDeploying } from './stack.js'
-import type { ReadView } from './store-contract.js'
+} from '../objects/operation-contract.js'
+import { isDeploying } from '../objects/stack.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { activeCutover } from '../project-policy/cutover.js'
+import { dueRestore, stoppedForRestore } from '../project-policy/data-restores.js'
+import { deploymentParts } from '../project-policy/deployment-operations.js'
 
 type View = Pick<ReadView, 'get' | 'list' | 'byName' | 'cluster' | 'tasksOfService'>
 

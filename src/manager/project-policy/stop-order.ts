@@ -1,10 +1,10 @@
 // The order in which a project's running tasks stop (docs/reference/projects.md, "Stop order"). Pure.
 import { MountType, type ProjectManifest, type ProjectRecord, type Service, type ServiceSpec, type Task } from '#proto'
-import { isProjectService } from './one-off.js'
+import { isProjectService } from '../objects/one-off.js'
+import { isDeploying, stackOf } from '../objects/stack.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { isLostNode } from '../objects/task.js'
 import { isReachable, type OrderedService, type ProjectOrder, projectOrder, runsDataStore } from './project-order.js'
-import { isDeploying, stackOf } from './stack.js'
-import type { ReadView } from './store-contract.js'
-import { isLostNode } from './task.js'
 
 type View = Pick<ReadView, 'get' | 'list'>
 

@@ -1,10 +1,10 @@
 // The order in which a project's replacement tasks start (docs/reference/projects.md, "Start order"). Pure.
 import { type Service, type Task, TaskState } from '#proto'
-import { stackOf } from './stack.js'
-import type { ReadView } from './store-contract.js'
-import { createdMs, isLostNode, isTerminal, isWanted, stateOf, statusMs } from './task.js'
-import { isFromEarlierBoot, isReady, isUnready, isUnschedulable } from './task-health.js'
-import { clusterMs } from './time.js'
+import { stackOf } from '../objects/stack.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { createdMs, isLostNode, isTerminal, isWanted, stateOf, statusMs } from '../objects/task.js'
+import { isFromEarlierBoot, isReady, isUnready, isUnschedulable } from '../objects/task-health.js'
+import { clusterMs } from '../objects/time.js'
 
 /** How long a replacement waits for one dependency that is starting, in ms. That may never become healthy. */
 export const DEPENDENCY_WAIT_MS = 2 * 60_000

@@ -1,7 +1,7 @@
 // The rules of a deployment's phases, and their states (docs/internals/deployments.md, "Phases"). Pure.
 import { type Deployment, type DeploymentPhase, PhaseState } from '#proto'
 import type { PhaseName } from '../../common/api/project-plan.js'
-import type { DeploymentPartKind } from './operation-contract.js'
+import type { DeploymentPartKind } from '../objects/operation-contract.js'
 
 /** What the driver and the other operations have to know about a phase. */
 export interface PhaseRule {

@@ -1,12 +1,12 @@
 import { NodeState, type Service, ServiceStatus, TaskState } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { completedSlots } from './completed-slots.js'
-import { desiredReplicas } from './replicas.js'
-import { activeRun } from './schedule.js'
+import { completedSlots } from '../objects/completed-slots.js'
+import { desiredReplicas } from '../objects/replicas.js'
+import { activeRun } from '../objects/schedule.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { TaskCounts } from '../objects/task-counts.js'
+import { isRunning } from '../objects/task-health.js'
 import { type ConditionScope, serviceCondition } from './service-condition.js'
-import type { ReadView } from './store-contract.js'
-import { TaskCounts } from './task-counts.js'
-import { isRunning } from './task-health.js'
 
 /** Counts the tasks of these services. With a scope, it adds their conditions. */
 export function* serviceStatuses(

@@ -1,7 +1,7 @@
 import { isProjectFiles } from '../../common/rules/project-files.js'
 import { mountedImages } from '../../common/rules/task-images.js'
-import { retainedSpecs } from './retained-specs.js'
-import type { ReadView } from './store-contract.js'
+import { retainedSpecs } from '../objects/retained-specs.js'
+import type { ReadView } from '../objects/store-contract.js'
 
 /**
  * The images of the project files that services or any stored revisions mount. They are kept for longer than other

@@ -1,11 +1,11 @@
 // The restores that have closed a project, and the tasks that may run meanwhile (docs/internals/deployments.md, "Restores"). Pure.
 import { type BackupRun, type Deployment, DeploymentState, MovePhase, type RequestedRestore, type Volume } from '#proto'
-import { volumeJobId } from './backup-jobs.js'
+import { volumeJobId } from '../objects/backup-jobs.js'
+import type { Operation } from '../objects/operation-contract.js'
+import { isDeploying, stackOf } from '../objects/stack.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { closingDeployment, needsCompletion } from './cutover.js'
-import type { Operation } from './operation-contract.js'
-import { isDeploying, stackOf } from './stack.js'
 import { runningOrder } from './stop-order.js'
-import type { ReadView } from './store-contract.js'
 
 type View = Pick<ReadView, 'get' | 'list' | 'byName'>
 

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { Annotations, ContainerSpec, Mount, ServiceMode, ServiceSpec, TaskSpec } from '#proto'
 import { STACK_LABEL } from '../../../src/common/index.js'
-import { type OrderedService, projectOrder } from '../../../src/manager/objects/index.js'
+import { type OrderedService, projectOrder } from '../../../src/manager/project-policy/index.js'
 
 interface Given extends Pick<OrderedService, 'listens' | 'isTunnel'> {
   readonly needs?: string[]

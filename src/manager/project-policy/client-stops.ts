@@ -9,11 +9,11 @@ import {
   type Task,
   TaskState,
 } from '#proto'
-import { hasMinAvailable } from './disruption-budget.js'
-import { isDirty } from './outdated-task.js'
+import { hasMinAvailable } from '../objects/disruption-budget.js'
+import { isDirty } from '../objects/outdated-task.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { holdsNode, isJob, isWanted, stateOf } from '../objects/task.js'
 import { canReportEnd, keepsData, runningOrder } from './stop-order.js'
-import type { ReadView } from './store-contract.js'
-import { holdsNode, isJob, isWanted, stateOf } from './task.js'
 
 type View = Pick<ReadView, 'get' | 'list' | 'byName' | 'tasksOfService'>
 

@@ -15,15 +15,15 @@ import {
   toleratedError,
 } from '../../common/rules/service-condition.js'
 import { awaitsResponse, isStartingUp, isStartupOverdue, startupText } from '../../common/rules/startup.js'
-import { awaitsAddresses, isAddressJob } from './address-job.js'
-import { effectiveConstraints, matchesConstraints } from './constraints.js'
-import { failuresInRow, isCrashLoop } from './crash-loop.js'
-import { TIMED_OUT_MESSAGE } from './job-timeout.js'
-import { isDirty } from './outdated-task.js'
-import { desiredReplicas } from './replicas.js'
-import { closedDomainPort, serves } from './serving.js'
-import { isUpdating } from './stable-spec.js'
-import type { ReadView } from './store-contract.js'
+import { awaitsAddresses, isAddressJob } from '../objects/address-job.js'
+import { effectiveConstraints, matchesConstraints } from '../objects/constraints.js'
+import { failuresInRow, isCrashLoop } from '../objects/crash-loop.js'
+import { TIMED_OUT_MESSAGE } from '../objects/job-timeout.js'
+import { isDirty } from '../objects/outdated-task.js'
+import { desiredReplicas } from '../objects/replicas.js'
+import { closedDomainPort, serves } from '../objects/serving.js'
+import { isUpdating } from '../objects/stable-spec.js'
+import type { ReadView } from '../objects/store-contract.js'
 import {
   byCreation,
   isGlobal,
@@ -34,7 +34,7 @@ import {
   isTerminal,
   isWanted,
   stateOf,
-} from './task.js'
+} from '../objects/task.js'
 import {
   errorOf,
   hasEndedByItself,
@@ -46,8 +46,8 @@ import {
   isUnready,
   isUnschedulable,
   isWaitingForVolume,
-} from './task-health.js'
-import { excusingService } from './tolerated-exits.js'
+} from '../objects/task-health.js'
+import { excusingService } from '../project-policy/tolerated-exits.js'
 
 const STATE_NAMES = new Map(
   Object.entries(TaskState).map(([name, state]) => [state, name.slice('TASK_'.length).toLowerCase()]),

@@ -1,9 +1,9 @@
 // The order in which the services of a project start and stop (docs/reference/projects.md, "Start order"). Pure.
 import type { ServiceSpec } from '#proto'
 import { isDataStore } from '../../common/rules/data-stores.js'
-import { usesGateway } from './gateway.js'
-import { stackOf } from './stack.js'
-import { isJob } from './task.js'
+import { usesGateway } from '../objects/gateway.js'
+import { stackOf } from '../objects/stack.js'
+import { isJob } from '../objects/task.js'
 
 /** What is known about a service of a project. All names are those of the swarm's services. */
 export interface OrderedService {

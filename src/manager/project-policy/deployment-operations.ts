@@ -14,6 +14,11 @@ import {
   type Task,
 } from '#proto'
 import { groupOf } from '../../common/rules/volume-kind.js'
+import { type DeploymentPartKind, type Operation, type TaskHold, volumeClaims } from '../objects/operation-contract.js'
+import { isDirty } from '../objects/outdated-task.js'
+import { hasRollback, isDeploying, isScheduledUpdate, stackOf } from '../objects/stack.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { isJob } from '../objects/task.js'
 import { databaseUpdates, storedSteps } from './client-stops.js'
 import { activeCutover, hasSameCopies, hasUnreleasedCutover, isClosing, waitsForRelease } from './cutover.js'
 import { RESTORE_WAIT_REASON, stoppedForRestore } from './data-restores.js'
@@ -25,14 +30,9 @@ import {
   restoreStep,
   scheduledRolloutStep,
 } from './deployment-deadlines.js'
-import { type DeploymentPartKind, type Operation, type TaskHold, volumeClaims } from './operation-contract.js'
-import { isDirty } from './outdated-task.js'
 import { operationPhaseState } from './phases.js'
 import { isScheduledProjectJob } from './running-work.js'
-import { hasRollback, isDeploying, isScheduledUpdate, stackOf } from './stack.js'
 import { isWorker } from './stop-order.js'
-import type { ReadView } from './store-contract.js'
-import { isJob } from './task.js'
 
 type View = Pick<ReadView, 'get' | 'list' | 'byName' | 'tasksOfService'>
 /**

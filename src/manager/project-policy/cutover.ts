@@ -1,8 +1,8 @@
 // The deployments that have closed their stack to clients (docs/internals/rehearsals.md). Pure.
 import { type Cutover, CutoverState, type Deployment, type Service, type Task } from '#proto'
 import { nameInCopy } from '../../common/rules/sealed-copy.js'
-import { isDeploying, stackOf } from './stack.js'
-import type { ReadView } from './store-contract.js'
+import { isDeploying, stackOf } from '../objects/stack.js'
+import type { ReadView } from '../objects/store-contract.js'
 
 /** Returns the deployment's cutover while its stack is closed. So nothing stays closed or stopped after a deployment's end. */
 export function activeCutover(deployment: Deployment | null | undefined): Cutover | null {

@@ -3,9 +3,9 @@
 
 import { conflict } from '../../common/index.js'
 import { type FeatureName, versionNeededFor } from '../../common/rules/features.js'
-import { isPartialCutover } from './cutover.js'
-import { isDeploying } from './stack.js'
-import type { ReadView } from './store-contract.js'
+import { isDeploying } from '../objects/stack.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { isPartialCutover } from '../project-policy/cutover.js'
 
 interface StoredFeature {
   readonly feature: FeatureName

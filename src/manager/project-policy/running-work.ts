@@ -4,10 +4,10 @@ import { humanDuration } from '../../common/duration.js'
 import { listOf } from '../../common/list-of.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { taskName } from '../../common/rules/task-template.js'
-import { oneOffTasks } from './one-off.js'
-import { stackOf } from './stack.js'
-import type { ReadView } from './store-contract.js'
-import { createdMs, holdsNode, isLostNode, isWanted } from './task.js'
+import { oneOffTasks } from '../objects/one-off.js'
+import { stackOf } from '../objects/stack.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { createdMs, holdsNode, isLostNode, isWanted } from '../objects/task.js'
 
 /** Whether the service is a project's job with a schedule. */
 export const isScheduledProjectJob = (service: Service | null): boolean =>
