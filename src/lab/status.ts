@@ -1,8 +1,8 @@
 // The tables of `lab ls` and `lab watch`.
 
 import type { NodeJson } from '../common/api/node.js'
-import type { Clock } from '../common/clock.js'
 import { RAFT_PATH, type RaftRow, type RaftStatusJson, raftTable } from '../common/api/raft.js'
+import type { Clock } from '../common/clock.js'
 import { ShoalError } from '../common/errors.js'
 import { hostOf } from '../common/host-port.js'
 import { call } from './api-client.js'

@@ -66,7 +66,10 @@ export function createCaClient(modules: { readonly clock: Clock; readonly dial?:
 
     join: async ({ remote, token, availability, previous, key: own, hasWireGuard, isBehindNat, checkTunnel }) => {
       const { digest } = parseJoinToken(token)
-      const [{ root, manager, acceptsJoiningPeers }, { csr, key }] = await Promise.all([fetchRoot(dial, remote), newSigningRequest(own)])
+      const [{ root, manager, acceptsJoiningPeers }, { csr, key }] = await Promise.all([
+        fetchRoot(dial, remote),
+        newSigningRequest(own),
+      ])
       const got = rootDigest(root)
       if (got !== digest)
         throw invalid('rootMismatch', `remote CA does not match fingerprint. Expected: ${digest} Got: ${got}`, {

@@ -1,5 +1,6 @@
 import { NodeAvailability, NodeRole, NodeState, RemovedNode, TaskState, TaskStatus, type UpdateRequest } from '#proto'
 import type { Clock } from '../../common/index.js'
+import type { RaftNode } from '../../raft/index.js'
 import { timestamp } from '../ca/index.js'
 import { requireStoredFeatures } from '../derived-state/index.js'
 import type { Admission } from '../feature/index.js'
