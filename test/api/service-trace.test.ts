@@ -46,12 +46,18 @@ test('a virtual IP that does not lead to the tasks is a problem', (t) => {
 
 test('a task that does not answer in another subnet has a remedy of its own', (t) => {
   const configs = ['10.0.1.0/24', '10.0.2.0/24'].map((subnet) => IPAMConfig.create({ subnet }))
-  const plan = { network: Network.create({ ipam: IPAMOptions.create({ configs }), vnis: [1, 2] }), virtualIp: '', tasks }
+  const plan = {
+    network: Network.create({ ipam: IPAMOptions.create({ configs }), vnis: [1, 2] }),
+    virtualIp: '',
+    tasks,
+  }
   const remedyFrom = (Address: string): string =>
     pathProblems(service, plan, {
       ...{ Name: 'front', Ingress: false, Encrypted: false, VNIs: [1, 2], DNS: [], VirtualIP: null },
       From: { Node: 'm1', Address },
-      Tasks: [{ ID: '', Name: 'web.1', State: 'running', Address: TASK, Node: 'w1', VNI: 1, VTEP: '', Probe: 'failed' }],
+      Tasks: [
+        { ID: '', Name: 'web.1', State: 'running', Address: TASK, Node: 'w1', VNI: 1, VTEP: '', Probe: 'failed' },
+      ],
     })[0]!.Remedy
   t.regex(remedyFrom(OTHER), /network doctor/)
   t.regex(remedyFrom('10.0.2.3'), /single subnet/)

@@ -125,7 +125,10 @@ export function pathProblems(service: Service, plan: NetworkPlan, trace: Network
   const vni = segmentOf(segmentsOf(plan.network), from ?? '')?.vni
   for (const [node, tasks] of Map.groupBy(failed, (task) => task.Node)) {
     const isInOtherSubnet = vni !== undefined && tasks.some((task) => task.VNI !== vni)
-    found.push([`no reply from ${listed(tasks.map((task) => task.Name))} on ${node}`, isInOtherSubnet ? ONE_SUBNET : DOCTOR])
+    found.push([
+      `no reply from ${listed(tasks.map((task) => task.Name))} on ${node}`,
+      isInOtherSubnet ? ONE_SUBNET : DOCTOR,
+    ])
   }
   // The probe of the virtual IP goes to one of the tasks, so it adds nothing if a task has failed.
   if (virtual?.Probe === 'failed' && running.length > 0 && failed.length === 0)
