@@ -27,7 +27,6 @@ checks:
     timeline:
       - { subject: w1, message: was drained, missing: w1 was not drained yet }
       - { subject: w1, message: was rebooted, missing: w1 was not rebooted after its drain }
-      - { subject: w1, message: was activated, missing: w1 was not made active after its reboot }
   - goal: w1 is active, and web runs its 4 replicas on both nodes
     nodes:
       w1: { availability: active }
