@@ -66,7 +66,9 @@ const NOT_PURE = [
   'engine/files/dockerd-layout',
   'engine/mounts/volume-symlinks',
   'integration/operations/generator',
+  'lab/demo',
   'lab/snapshots',
+  'overlay/encryption/wireguard-device',
   'runner/import-graph',
   'worker/maintenance/systemd-host',
 ]
