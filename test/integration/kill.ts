@@ -215,7 +215,7 @@ async function disagreements(h: LabHost, expected: Expected): Promise<string[]> 
   return wrong
 }
 
-/** All but the guard goes, so that a round costs the same in a long soak. */
+/** All but the guard goes, so that a round costs the same in a long run. */
 async function tidy(h: LabHost, expected: Expected): Promise<void> {
   for (const c of (await ask(h, 'GET', '/containers/json?all=1')) as Summary[])
     if (!c.Names.includes('/guard')) await ask(h, 'DELETE', `/containers/${c.Id}?force=1&v=1`)
