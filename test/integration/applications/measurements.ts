@@ -1,4 +1,5 @@
 // Computes a step's figures from the client's requests and records. Pure. Times are monotonic, in ms.
+import type { Impact } from '../../../src/common/api/forecast.js'
 
 /** A read or a write of the client. It has no end while it runs. */
 export interface ClientRequest {
@@ -30,6 +31,12 @@ export const downtimeMs = (requests: readonly ClientRequest[], nowMs: number): n
     0,
     ...requests.map(({ kind, startMs }) => Math.min(firstSuccessMs(requests, kind, startMs), nowMs) - startMs),
   )
+
+/** Returns the period whose records a failure may lose by its forecast: none if that promises a lossless failover. */
+export function forecastLoss(impact: Pick<Impact, 'Lossless' | 'MaxLossSeconds'>, failure: Period): Period | undefined {
+  if (impact.Lossless || !impact.MaxLossSeconds) return undefined
+  return { fromMs: failure.fromMs - impact.MaxLossSeconds * 1000, toMs: failure.toMs }
+}
 
 export interface RecordComparison {
   readonly lost: readonly number[]

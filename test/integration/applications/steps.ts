@@ -4,7 +4,7 @@ import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ChecklistJson } from '../../../src/common/api/checklist.js'
 import type { DeploymentJson } from '../../../src/common/api/deployment.js'
-import type { Forecast } from '../../../src/common/api/forecast.js'
+import { type Forecast, impactText } from '../../../src/common/api/forecast.js'
 import type { ServiceJson } from '../../../src/common/api/service.js'
 import type { StatusJson } from '../../../src/common/api/status.js'
 import { BACKUP_KEY } from '../../../src/common/rules/backup-key.js'
@@ -13,6 +13,7 @@ import { SWARM_PORT } from '../../../src/lab/swarm.js'
 import { call, clock, until } from '../support.js'
 import { BROKEN_RELEASES } from './broken-releases.js'
 import { HTTPS_PORT } from './http-client.js'
+import { forecastLoss } from './measurements.js'
 import * as readme from './readme-commands.js'
 import { RegistryReleases } from './releases.js'
 import { ADDED_HOSTS, type StepName } from './selection.js'
@@ -203,22 +204,23 @@ async function deployBrokenReleases(installation: Installation, step: StepContex
 
 /** Cuts the power of the host with the data. The outcome has to be within the forecast, which promises no loss or names the stores that can have one. */
 async function failOver({ application, lab, checkout, workload }: Installation, step: StepContext): Promise<void> {
-  const { hostname, downtimeSeconds, loss } = await until('the forecast promises a failover', 120, async () => {
+  const { hostname, impact } = await until('the forecast promises a failover', 120, async () => {
     const { Failures } = JSON.parse((await checkout.run(['node', 'what-if', '--json'])).stdout) as Forecast
     for (const { Nodes, Stacks } of Failures) {
-      const { Outcome, DowntimeSeconds, Lossless, MemoryStores } =
-        Stacks.find(({ Name }) => Name === application.name) ?? {}
-      const loss = Lossless ? 'without a loss' : MemoryStores && `with a loss in ${MemoryStores.join(', ')}`
-      if (Outcome === 'returns' && loss)
-        return { hostname: Nodes[0]!.Hostname, downtimeSeconds: DowntimeSeconds!, loss }
+      const impact = Stacks.find(({ Name }) => Name === application.name)
+      if (impact?.Outcome === 'returns' && impact.MaxLossSeconds !== null && (impact.Lossless || impact.MemoryStores))
+        return { hostname: Nodes[0]!.Hostname, impact }
     }
     return null
   })
-  step.notes.push(`forecast for ${hostname}: back after ${downtimeSeconds} s, ${loss}`)
+  const downtimeSeconds = impact.DowntimeSeconds!
+  step.notes.push(`forecast for ${hostname}: ${impactText(impact)}`)
   const home = lab.host(hostname)
   checkout.host = lab.host(ADDED_HOSTS.find((name) => name !== hostname)!)
+  const killMs = clock.monotonic()
   await lab.kill(home)
   const offMs = clock.monotonic()
+  step.allowedLoss = forecastLoss(impact, { fromMs: killMs, toMs: offMs })
   workload.client.disconnect(home.address)
   try {
     step.durationMs = (await workload.untilWorking(downtimeSeconds + 300, offMs)) - offMs

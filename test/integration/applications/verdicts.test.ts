@@ -1,6 +1,6 @@
 // The pure parts of the applications soak, on which its verdicts depend.
 import test from 'ava'
-import { type ClientRequest, compareRecords, downtimeMs } from './measurements.js'
+import { type ClientRequest, compareRecords, downtimeMs, forecastLoss } from './measurements.js'
 import { hostsFor, parseSelection, withSetup } from './selection.js'
 
 const APPLICATIONS = ['blog', 'wiki']
@@ -43,4 +43,12 @@ test('a lost record is wrong unless it was acknowledged in the allowed period', 
     duplicates: [2],
   })
   t.deepEqual(compareRecords(acknowledged, [1, 2, 4]).wronglyLost, [3])
+})
+
+test('a failover may lose records within the bound of its forecast, and none if that is lossless', (t) => {
+  const acknowledged = new Map([30, 50, 99, 120].map((second) => [second, second * 1000]))
+  const wronglyLost = (impact: Parameters<typeof forecastLoss>[0]): readonly number[] =>
+    compareRecords(acknowledged, [], forecastLoss(impact, { fromMs: 100_000, toMs: 101_000 })).wronglyLost
+  t.deepEqual(wronglyLost({ MaxLossSeconds: 60 }), [30, 120])
+  t.deepEqual(wronglyLost({ MaxLossSeconds: 60, Lossless: true }), [30, 50, 99, 120])
 })
