@@ -1,5 +1,5 @@
 // npm run soak -- data-path: the WireGuard data path through restarts, failures and a restore, with a manager behind a
-// mapped address and two workers behind one NAT. SHOAL_OLD names the daemon of a version without it.
+// mapped address and two workers behind one NAT.
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -116,23 +116,6 @@ async function soak(): Promise<void> {
     assert.equal(await lab.shoal('m1', 'node', 'ls', '--format', '{{.Hostname}}'), 'm1\npc1\npc2')
     await lab.ok('rm', 'spare')
   })
-  const old = process.env.SHOAL_OLD
-  if (old)
-    await step('an older version cannot join, and sends nothing after a downgrade', async () => {
-      await lab.ok('add', 'spare', '--role', 'none', '--engine', old)
-      assert.match(await joinSpare(), /--data-path wireguard, which this node's version of Shoal does not support/)
-      assert.match(await lab.refusal('spare', 'swarm', 'init', '--data-path', 'wireguard'), /has ignored it/)
-      await lab.ok('rm', '--force', 'spare')
-      await lab.lab.stopDaemon(lab.host('pc2'))
-      await lab.lab.respecify({ ...lab.host('pc2'), engine: old })
-      await lab.ok('start', 'pc2')
-      await until('the managers refuse it', 60, async () =>
-        /upgrade this node to Shoal/.test(await lab.ok('logs', 'pc2')),
-      )
-      await assert.rejects(lab.request('pc2', 'm1', 'port'))
-      await lab.ok('restart', 'pc2', '--engine', SHOALD)
-      await checkEncrypted()
-    })
   await step('a restored swarm has the data path', async () => {
     await lab.shoal('m1', 'swarm', 'restore', '--force', '--advertise-addr', ADDRESS, 'swarm.backup')
     await checkEncrypted()

@@ -2,13 +2,11 @@
 // what the machine holds before and after. What carries this program's name must be gone; the machine's own counts are printed.
 import { readdirSync, readFileSync, readlinkSync, rmdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { requireRoot } from '../support/root.js'
 import { cgroupFolders, makeConfig, makeDir, makeImage, removeDir, TestContainer, traces } from './helpers.js'
 
 const [atOnce = 200, cycles = 1000] = process.argv.slice(2).map(Number)
-if (process.getuid?.() !== 0) {
-  console.log('skipped: containers need root')
-  process.exit(0)
-}
+requireRoot()
 
 const own = `native-test-${process.pid}`
 

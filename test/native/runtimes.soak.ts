@@ -7,10 +7,7 @@ import { generated } from './bundles.js'
 import { makeDir, removeDir } from './helpers.js'
 
 const [bundles = 200, first = soakSeed()] = process.argv.slice(2).map(Number)
-if (!canRunContainers) {
-  console.log('skipped: containers need root and busybox')
-  process.exit(0)
-}
+if (!canRunContainers) throw new Error('runtimes needs root and busybox')
 const base = makeDir('agree')
 let failed = 0
 try {

@@ -1,12 +1,16 @@
 // npm run soak -- compose-config [PROJECTS] [--seed N] [--compose PROGRAM]
 // Compares the loader with `docker compose config` on generated projects. See docs/internals/compose.md.
+import { spawnSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { isDeepStrictEqual, parseArgs } from 'node:util'
 import { parse } from 'yaml'
 import { ShoalError } from '../../../src/common/errors.js'
 import { projectYaml } from '../../../src/compose/index.js'
+import { PLUGIN_CONFIG } from '../../support/docker-clients.js'
 import { run } from '../../support/run.js'
 import { soakSeed } from '../../support/seed.js'
+import { findPrograms } from '../../support/skip.js'
 import { type Case, lay } from '../cases.js'
 import { loadCase, ROOT } from '../support.js'
 import { DELIBERATE, type Difference } from './deliberate.js'
@@ -14,10 +18,21 @@ import { generateCase } from './generator.js'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { seed: { type: 'string' }, compose: { type: 'string', default: 'docker-compose' } },
+  options: { seed: { type: 'string' }, compose: { type: 'string' } },
 })
 const count = Number(positionals[0] ?? (values.seed ? 1 : 5000))
 if (!Number.isInteger(count) || count < 1) throw new Error(`invalid number of projects "${positionals[0]}"`)
+
+const compose = values.compose ?? findCompose()
+
+/** Debian's package has version 1, which reads files differently. */
+function findCompose(): string {
+  const isCurrent = (path: string): boolean =>
+    Number(/\d+/.exec(spawnSync(path, ['version', '--short'], { encoding: 'utf8' }).stdout ?? '')?.[0]) >= 5
+  const found = [...findPrograms('docker-compose'), join(PLUGIN_CONFIG, 'cli-plugins/docker-compose')].find(isCurrent)
+  if (!found) throw new Error('docker-compose 5 is not installed: install it from conda-forge, or use --compose')
+  return found
+}
 
 /** Returns Compose's normal form of the service app, or null if it refuses the project. */
 async function dockerConfig(project: Case, directory: string): Promise<unknown> {
@@ -28,7 +43,7 @@ async function dockerConfig(project: Case, directory: string): Promise<unknown> 
     DOCKER_HOST: `unix://${directory}/none`,
     ...project.env,
   }
-  const { status, stdout } = await run(values.compose, ['config', 'app'], { cwd: directory, env })
+  const { status, stdout } = await run(compose, ['config', 'app'], { cwd: directory, env })
   return status === 0 ? parse(stdout) : null
 }
 

@@ -74,7 +74,7 @@ export function standIns({ services }: Pick<Project, 'services'>, options: Stand
 /**
  * Returns a second override file, with a release that fails only in production. Each server gets its image with the tag `tag`,
  * and writes to all its writable mounts. Then those that nothing depends on exit if they have a default route, which no task of a
- * sealed copy has.
+ * sealed copy has. So do those with published ports, since the others may start only after the cutover.
  */
 export function badRelease(
   { services }: Pick<Project, 'services'>,
@@ -84,14 +84,13 @@ export function badRelease(
   const needed = new Set(Object.values(services).flatMap((service) => Object.keys(service.depends_on ?? {})))
   const servers = Object.entries(services).filter(([name]) => !jobs.has(name))
   const entries = servers.map(([name, service]) => {
+    const fails = !needed.has(name) || (service.ports ?? []).length > 0
     const targets = mounts
       .filter((mount) => mount.service === name && mount.isWritable)
       .map(({ target }) => shellWord(target))
     const script = [
       ...targets.map((path) => `if [ -d ${path} ]; then echo bad >${path}/bad-release; else echo bad >>${path}; fi`),
-      ...(needed.has(name)
-        ? []
-        : ["/bin/busybox grep -qE '^[^[:space:]]+[[:space:]]00000000' /proc/net/route && exit 1"]),
+      ...(fails ? ["/bin/busybox grep -qE '^[^[:space:]]+[[:space:]]00000000' /proc/net/route && exit 1"] : []),
       'exec /bin/busybox sleep 1d',
     ]
     const image = (DATABASE.test(service.image ?? '') ? options.databaseImage : options.image).replace(
@@ -99,7 +98,7 @@ export function badRelease(
       options.tag,
     )
     // The exit has to fall within the monitor period, also on a busy machine.
-    const deploy = { update_config: { monitor: needed.has(name) ? '100ms' : '10s' } }
+    const deploy = { update_config: { monitor: fails ? '10s' : '100ms' } }
     return [name, { image, command: ['sh', '-c', script.join('\n')], deploy }]
   })
   return JSON.stringify({ services: Object.fromEntries(entries) })
