@@ -2,13 +2,13 @@
 // A failure does not stop the others. docs/performance.md has the results, and the programs that it needs.
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readdirSync, realpathSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { cpus, loadavg, release, tmpdir, totalmem } from 'node:os'
 import { join } from 'node:path'
-import { Lab } from '../build/src/lab/index.js'
-import { LABS_DIR } from '../build/src/lab/plan.js'
+import { processId } from '../build/src/lab/record.js'
+import { cleanUp } from '../build/test/runner/clean-up.js'
 import { fail } from '../scripts/options.mjs'
-import { clock, DOCKER, DOCKERD, PACKAGED_SHOALD } from './lib.mjs'
+import { DOCKER, DOCKERD, PACKAGED_SHOALD } from './lib.mjs'
 
 /** The benchmarks with their arguments. Together they take about half an hour on two cores. */
 const COMMANDS = [
@@ -57,19 +57,6 @@ function printSetup() {
   for (const plugin of ['buildx', 'compose']) console.log(versionOf(DOCKER, plugin, 'version'))
 }
 
-/** Removes the processes and labs that a benchmark has left. */
-async function cleanUp(pid) {
-  try {
-    process.kill(-pid, 'SIGKILL')
-  } catch (e) {
-    if (e.code !== 'ESRCH') throw e
-  }
-  for (const name of existsSync(LABS_DIR) ? readdirSync(LABS_DIR) : []) {
-    const lab = name.startsWith('.') ? null : Lab.find(name, clock)
-    if (lab?.record.creator?.pid === pid) await lab.down()
-  }
-}
-
 /** Runs a benchmark in its own process group, and returns whether it succeeded. */
 async function run(command, signal) {
   const [name, ...args] = command.split(' ')
@@ -87,10 +74,11 @@ async function run(command, signal) {
     killSignal: 'SIGKILL',
     signal,
   })
+  const leader = processId(child.pid)
   const [status] = await once(child, 'exit').catch((e) => [e.message])
   const result = status === 0 ? 'finished' : `FAILED (${status ?? (child.killed ? 'timeout' : child.signalCode)})`
   console.log(`${result} after ${Math.round((performance.now() - startMs) / 1000)} s`)
-  await cleanUp(child.pid).catch((e) => console.error(`failed to clean up: ${e.message}`))
+  await cleanUp(leader).catch((e) => console.error(`failed to clean up: ${e.message}`))
   rmSync(dir, { recursive: true, force: true })
   return status === 0
 }
