@@ -25,10 +25,12 @@ if (!Number.isInteger(count) || count < 1) throw new Error(`invalid number of pr
 
 const compose = values.compose ?? findCompose()
 
-/** Debian's package has version 1, which reads files differently. */
+/** Debian's older versions read files differently. The build of conda-forge reports the version "dev". */
 function findCompose(): string {
-  const isCurrent = (path: string): boolean =>
-    Number(/\d+/.exec(spawnSync(path, ['version', '--short'], { encoding: 'utf8' }).stdout ?? '')?.[0]) >= 5
+  const isCurrent = (path: string): boolean => {
+    const { status, stdout } = spawnSync(path, ['version', '--short'], { encoding: 'utf8' })
+    return status === 0 && !/^v?[1-4]\./.test(stdout)
+  }
   const found = [...findPrograms('docker-compose'), join(PLUGIN_CONFIG, 'cli-plugins/docker-compose')].find(isCurrent)
   if (!found) throw new Error('docker-compose 5 is not installed: install it from conda-forge, or use --compose')
   return found
