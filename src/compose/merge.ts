@@ -57,7 +57,7 @@ function toMapping(value: Tree, each: () => Tree): Mapping {
 
 const sequence: Merge = (base, over) => joined(toSequence(base), toSequence(over))
 const replace: Merge = (_, over) => over
-const hosts: Merge = (base, over) => {
+const newEntries: Merge = (base, over) => {
   const known = toSequence(base)
   return joined(known, toSequence(over), (v) => !known.includes(v))
 }
@@ -74,7 +74,7 @@ const MERGES = rules<Merge>({
   },
   'services.*.build.args': sequence,
   'services.*.build.additional_contexts': sequence,
-  'services.*.build.extra_hosts': hosts,
+  'services.*.build.extra_hosts': newEntries,
   'services.*.build.labels': sequence,
   'services.*.command': replace,
   'services.*.depends_on': (base, over, at, inner) =>
@@ -85,9 +85,9 @@ const MERGES = rules<Merge>({
   'services.*.dns_search': sequence,
   'services.*.entrypoint': replace,
   'services.*.env_file': sequence,
-  'services.*.label_file': sequence,
+  'services.*.label_file': newEntries,
   'services.*.environment': sequence,
-  'services.*.extra_hosts': hosts,
+  'services.*.extra_hosts': newEntries,
   'services.*.healthcheck.test': replace,
   'services.*.labels': sequence,
   // Options belong to their driver. If the driver changes, they are not taken over.

@@ -96,3 +96,13 @@ test('the files of a service in an inactive profile are read when it is selected
   })
   t.throws(() => selectServices(project, ['debug']), { message: /compose.yaml:4.*no such file: \/p\/missing/ })
 })
+
+test('a label_file that the extended service has too keeps its first place, as in Compose 5', (t) => {
+  const { child } = projectOf(
+    `services:
+      base: { image: a, label_file: [a, b] }
+      child: { extends: base, label_file: a }`,
+    { a: 'k=a', b: 'k=b' },
+  ).services
+  t.deepEqual({ ...child!.labels }, { k: 'b' })
+})
