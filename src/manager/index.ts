@@ -42,6 +42,7 @@ export {
   isTerminal,
   isWanted,
   lookUp,
+  lookUpPresentNode,
   matchesConstraints,
   NO_LEADER,
   networksOf,

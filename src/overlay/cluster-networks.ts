@@ -518,6 +518,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
           wire: sandbox.layout.wire,
           packetMtu: sandbox.layout.packetMtu,
           ...this.#membership.encapsulationOf(state.network),
+          isWireGuardDataPath: this.#membership.usesWireGuard,
           nodeId,
           self: this.#membership.members.find((m) => m.nodeId === nodeId) ?? null,
           peers: this.#membership.members.filter((m) => m.nodeId !== nodeId),

@@ -36,6 +36,8 @@ export async function storedObjects(c: Cluster): Promise<Json> {
       )
     for (const item of items) state[`${path} ${item[fields[0]!]}`] = Object.fromEntries(fields.map((f) => [f, item[f]]))
   }
+  // An upgrade note has its new format. It follows from `TrustRoot`.
+  for (const item of Object.values(state) as Json[]) delete (item.TLSInfo as Json | undefined)?.CertIssuerSubject
   return state
 }
 

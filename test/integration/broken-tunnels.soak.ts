@@ -45,8 +45,8 @@ try {
 
   const rules = 'type filter hook prerouting priority -500;\nudp dport { 4790, 4791 } drop'
   await loadNetNative().netNft(netnsPath(m1.netns), `table inet blocked {\nchain c {\n${rules}\n}\n}`)
-  await shows(/no overlay traffic passes between 3 nodes \(desk, laptop, m1\) on UDP ports 4790, 4791/, 'status')
-  await shows(/: desk is behind NAT, .*; open UDP ports 4790, 4791 on m1 for any source address/, 'network', 'doctor')
+  await shows(/no overlay traffic passes between 3 nodes \(desk, laptop, m1\) on UDP port 4790/, 'status')
+  await shows(/: desk is behind NAT, .*; open UDP port 4790 on m1 for any source address/, 'network', 'doctor')
 } finally {
   await command.close()
 }

@@ -62,6 +62,7 @@ test.serial("containers have the cluster's MTU less 110 bytes, and such packets 
 })
 
 test.serial('info and node inspect show the data path', async (t) => {
+  t.regex(await lab.shoal('m1', 'info'), /^ {2}WireGuard Port: 4790\/udp/m)
   t.regex(await lab.shoal('pc', 'info'), /^ {2}Data Path: wireguard\n {2}Data Path MTU: 1400\n {2}Behind NAT: true$/m)
   t.regex(
     await lab.shoal('m1', 'node', 'inspect', '--pretty', 'pc'),

@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { RAFT_PATH, RAFT_TAIL_MAX, type RaftJson } from '../../common/api/raft.js'
 import { invalid, ShoalError } from '../../common/index.js'
-import { hostnameOf, lookUp } from '../../manager/index.js'
+import { hostnameOf, lookUpPresentNode } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { raftLogJson, raftManagersJson, raftStatusJson } from '../convert/raft.js'
 import { int, type Query, text } from '../query.js'
@@ -22,7 +22,7 @@ export function registerRaftStatus(app: FastifyInstance, m: ApiModules): void {
       const found = view.get('node', nodeId)
       return found ? hostnameOf(found) : nodeId
     }
-    const logOf = node === '' ? m.cluster.state().nodeId : lookUp(view, 'node', node).id
+    const logOf = node === '' ? m.cluster.state().nodeId : lookUpPresentNode(view, node).id
     const managers = await inspector.all(logOf, tail)
     const log = managers.find(({ member }) => member.nodeId === logOf)?.result
     if (!log && node !== '') {

@@ -9,7 +9,7 @@ import {
   type TraceProblemJson,
 } from '../../common/api/service-trace.js'
 import { invalid, ShoalError, unavailable } from '../../common/index.js'
-import { hostnameOf, isWanted, lookUp, type ReadView, specName } from '../../manager/index.js'
+import { hostnameOf, isWanted, lookUp, lookUpPresentNode, type ReadView, specName } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { postToNode } from '../node-proxy/node-request.js'
 import { overlaysOf, planNetwork, probeRequest, type SourceOptions, sourcesOf } from './plan.js'
@@ -42,7 +42,7 @@ export async function traceService(m: ApiModules, reference: string, options: Tr
   const view = m.cluster.view()
   const service = lookUp(view, 'service', reference)
   const name = specName(service.spec)
-  const from = options.node === '' ? null : lookUp(view, 'node', options.node)
+  const from = options.node === '' ? null : lookUpPresentNode(view, options.node)
   const networks = selectNetworks(name, overlaysOf(view, service), options.network)
   const hasLeader = (await m.cluster.raftInspector().own(0)).leader !== null
   const results = await Promise.all(

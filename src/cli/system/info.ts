@@ -1,4 +1,5 @@
 import { stringifyJson } from '../../common/exact-json.js'
+import { wireGuardPort } from '../../common/rules/data-path.js'
 import type { Cli, Command } from '../command.js'
 import { compile } from '../format/template.js'
 import { binarySize } from '../format/units.js'
@@ -21,7 +22,9 @@ export function registerInfo(parent: Command, cli: Cli): void {
       else if (f.format) cli.out(`${compile(f.format)({ ...info, ClientInfo: client })}\n`)
       else {
         cli.out(`Client:\n Context:    ${Context}\n Debug Mode: ${client.Debug}\n\n`)
-        cli.out(`${compile(INFO)({ ...info, Memory: binarySize(Number(info.MemTotal)) })}\n\n`)
+        cli.out(
+          `${compile(INFO)({ ...info, Memory: binarySize(Number(info.MemTotal)), WireGuardPort: wireGuardPortOf(info) })}\n\n`,
+        )
         for (const w of warnings) cli.err(`${w}\n`)
       }
     })
@@ -55,7 +58,8 @@ export const INFO = `Server:
   ClusterID: {{.Swarm.Cluster.ID}}
   Managers: {{.Swarm.Managers}}
   Nodes: {{.Swarm.Nodes}}
-  Data Path Port: {{.Swarm.Cluster.DataPathPort}}
+  Data Path Port: {{.Swarm.Cluster.DataPathPort}}{{if .WireGuardPort}}
+  WireGuard Port: {{.WireGuardPort}}/udp, the only one that container traffic needs{{end}}
   Orchestration:
    Task History Retention Limit: {{.Swarm.Cluster.Spec.Orchestration.TaskHistoryRetentionLimit}}
   Raft:
@@ -106,3 +110,9 @@ export const INFO = `Server:
  Overlay Fast Path: {{.OverlayFastPath}}{{end}}{{if .DefaultAddressPools}}
  Default Address Pools:{{range .DefaultAddressPools}}
    Base: {{.Base}}, Size: {{.Size}}{{end}}{{end}}`
+
+/** 0 without the WireGuard data path, and on a worker, which is not told the cluster's settings. */
+function wireGuardPortOf({ Swarm }: { readonly Swarm?: unknown }): number {
+  const { DataPath, Cluster } = (Swarm ?? {}) as { DataPath?: string; Cluster?: { DataPathPort: number } }
+  return DataPath === 'wireguard' && Cluster ? wireGuardPort(Cluster.DataPathPort) : 0
+}

@@ -23,6 +23,10 @@ export const HAS_WIREGUARD_COMMAND =
 /** The UDP port of the WireGuard data path. */
 export const wireGuardPort = (dataPathPort: number): number => dataPathPort + 1
 
+/** The UDP ports that encrypted traffic needs. Without the WireGuard data path, encrypted networks use two in turn. */
+export const usedTunnelPorts = (dataPathPort: number, isWireGuardDataPath: boolean): number[] =>
+  (isWireGuardDataPath ? [0] : [0, 1]).map((slot) => wireGuardPort(dataPathPort) + slot)
+
 /** The largest path MTU of a swarm with the WireGuard data path, unless the operator gives another. */
 export const DEFAULT_PATH_MTU = 1500
 

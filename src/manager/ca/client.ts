@@ -198,7 +198,7 @@ async function fetchRoot(dial: DialGrpc, remote: string): Promise<RootResponse> 
     if (!isConnectionError(e)) throw e
     throw unavailable(
       'noManagerThere',
-      `no manager answers at ${remote} (${reasonOf(e.message)}): take the address from docker swarm join-token on a manager, and see that its TCP port is open for this host`,
+      `no manager answers at ${remote} (${reasonOf(e.message)}): take the address from docker swarm join-token on a manager, and see that its daemon runs, is not locked, and has that TCP port open for this host`,
       { remote },
       { cause: e },
     )

@@ -1,3 +1,4 @@
+import { type Node, NodeState } from '#proto'
 import { invalid } from '../../common/index.js'
 import { objectNotFound } from './errors.js'
 import type { Kind, ReadView, Tables } from './store-contract.js'
@@ -23,7 +24,7 @@ export function lookUp<K extends Kind>(view: ReadView, kind: K, reference: strin
       reference,
     })
   if (kind === 'node') {
-    const same = view.list('node').filter((n) => n.description?.hostname.toLowerCase() === reference.toLowerCase())
+    const same = nodesNamed(view, reference)
     if (same.length > 1) throw ambiguous(same.length)
     if (same[0]) return same[0] as Tables[K]
   } else if (kind === 'task') {
@@ -40,6 +41,15 @@ export function lookUp<K extends Kind>(view: ReadView, kind: K, reference: strin
   if (prefixed[0]) return prefixed[0]
   throw objectNotFound(kind, reference)
 }
+
+/** Like `lookUp`, but a host name that a lost node has too means its replacement. */
+export function lookUpPresentNode(view: ReadView, reference: string): Node {
+  const [only, second] = nodesNamed(view, reference).filter(({ status }) => status?.state !== NodeState.NODE_DOWN)
+  return view.get('node', reference) ?? (only && !second ? only : lookUp(view, 'node', reference))
+}
+
+const nodesNamed = (view: ReadView, hostname: string): Node[] =>
+  view.list('node').filter((n) => n.description?.hostname.toLowerCase() === hostname.toLowerCase())
 
 /** Finds a task as `web.1` or `web.<node id>`, with or without `.<task id>`. Without it, the newest task is meant. */
 function taskByName(view: ReadView, reference: string): Tables['task'] | null {

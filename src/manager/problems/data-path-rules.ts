@@ -1,7 +1,9 @@
 import { isIPv4 } from 'node:net'
 import { type Node, NodeState } from '#proto'
+import { usedTunnelPorts } from '../../common/rules/data-path.js'
 import { udpPortsText } from '../../common/rules/data-path-probes.js'
 import { remedy, step } from '../../common/rules/remedy.js'
+import { usesWireGuard } from '../objects/index.js'
 import type { Finding, Problem, ProblemRule } from './contract.js'
 import { nodesOutsideDataPath } from './data-path-membership.js'
 import { nodeNames } from './node-names.js'
@@ -11,6 +13,11 @@ const KIND = 'data_path_broken'
 const DEFAULT_DATA_PATH_PORT = 4789
 /** If more nodes than this would have the problem, it is one of the swarm. */
 const NODE_PROBLEMS_MAX = 3
+
+interface Ports {
+  readonly vxlan: number
+  readonly tunnels: readonly number[]
+}
 
 /** Two ready nodes that have reported each other as unreachable. */
 interface BrokenPair {
@@ -27,23 +34,25 @@ export const dataPathProblems: ProblemRule = (view) => {
   const outside = nodesOutsideDataPath(nodes, view.cluster())
   const outsideIds = new Set(outside.map(({ subject }) => subject.id))
   const inside = nodes.filter((node) => !outsideIds.has(node.id))
-  return [...outside, ...brokenPaths(inside, view.cluster()?.dataPathPort || DEFAULT_DATA_PATH_PORT)]
+  const vxlan = view.cluster()?.dataPathPort || DEFAULT_DATA_PATH_PORT
+  const tunnels = usedTunnelPorts(vxlan, usesWireGuard(view.cluster()))
+  return [...outside, ...brokenPaths(inside, { vxlan, tunnels })]
 }
 
 /**
  * Pairs of ready nodes that exchange no overlay traffic. A probe needs both directions, so it fails on both nodes, and
  * both must report it. That way no node can give another one a problem, and a node that has just started is in none.
  */
-function brokenPaths(nodes: readonly Node[], port: number): Problem[] {
+function brokenPaths(nodes: readonly Node[], used: Ports): Problem[] {
   const pairs = brokenPairs(nodes)
   if (pairs.length === 0) return []
   const affected = [...new Set(pairs.flatMap((pair) => pair.nodes))]
   const isTotal = affected.length > 2 && affected.every(reachesNoPeer)
   const groups = isTotal ? null : groupByNode(pairs)
-  if (groups) return groups.map((group) => nodeProblem(group.node, group.pairs, port))
+  if (groups) return groups.map((group) => nodeProblem(group.node, group.pairs, used))
   const among = `${affected.length} nodes (${nodeNames(affected)})`
   const what = isTotal ? `no overlay traffic passes between ${among}` : `overlay traffic fails between some of ${among}`
-  const { cause, ...advice } = explain(pairs, port)
+  const { cause, ...advice } = explain(pairs, used)
   return [{ kind: KIND, subject: { type: 'swarm', name: '' }, cause: `${what}${cause}${natHint(affected)}`, ...advice }]
 }
 
@@ -85,10 +94,10 @@ function groupByNode(pairs: readonly BrokenPair[]): { node: Node; pairs: BrokenP
   return groups
 }
 
-function nodeProblem(node: Node, pairs: readonly BrokenPair[], port: number): Problem {
+function nodeProblem(node: Node, pairs: readonly BrokenPair[], used: Ports): Problem {
   const peers = [...new Set(pairs.flatMap((pair) => pair.nodes))].filter((peer) => peer !== node)
   const whom = reachesNoPeer(node) && peers.length > 1 ? `any other node (${nodeNames(peers)})` : nodeNames(peers)
-  const { cause, ...advice } = explain(pairs, port)
+  const { cause, ...advice } = explain(pairs, used)
   return {
     kind: KIND,
     subject: { type: 'node', name: nodeName(node), id: node.id },
@@ -98,7 +107,7 @@ function nodeProblem(node: Node, pairs: readonly BrokenPair[], port: number): Pr
 }
 
 /** The end of the cause, and the remedy. */
-function explain(pairs: readonly BrokenPair[], port: number): Finding {
+function explain(pairs: readonly BrokenPair[], used: Ports): Finding {
   const blocked = pairs.filter((pair) => !isBetweenNats(pair))
   if (blocked.length === 0)
     return {
@@ -107,8 +116,8 @@ function explain(pairs: readonly BrokenPair[], port: number): Finding {
         'keep all nodes that joined with --behind-nat on one LAN, or run the cluster over a VPN such as Tailscale',
     }
   const ports = udpPortsText([
-    ...(blocked.some((pair) => !pair.isTunnel) ? [port] : []),
-    ...(blocked.some((pair) => pair.isTunnel) ? [port + 1, port + 2] : []),
+    ...(blocked.some((pair) => !pair.isTunnel) ? [used.vxlan] : []),
+    ...(blocked.some((pair) => pair.isTunnel) ? used.tunnels : []),
   ])
   return {
     cause: ` on ${ports}${blocked.length < pairs.length ? ', and some are behind different NATs' : ''}`,

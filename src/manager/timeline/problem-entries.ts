@@ -149,10 +149,14 @@ const isWorse = ({ severity, isUndecided }: ActiveProblem, recorded: Change): bo
 const byEntryKey = <T extends { readonly key: string }>(all: readonly T[]): Map<string, T> =>
   new Map(all.map((item) => [truncated(item.key, MESSAGE_LENGTH_MAX), item]))
 
-/** Whether another problem of the subject began when this one ended, as when a service enters a crash loop. */
+/** Whether another problem of the subject began when this one ended. A crash loop can begin after a task's short run. */
 const hasSuccessor = ({ key, ended }: IncidentMember, members: Members): boolean =>
   [...members.values()].some(
-    (other) => other.observedMs === clusterMs(ended) && other.key !== key && subjectIn(other.key) === subjectIn(key),
+    (other) =>
+      other.key !== key &&
+      subjectIn(other.key) === subjectIn(key) &&
+      (other.observedMs === clusterMs(ended) ||
+        (other.kind === 'crash_loop' && !other.ended && key.startsWith('tasks_missing/'))),
   )
 
 const subjectIn = (key: string): string => key.slice(key.indexOf('/'))

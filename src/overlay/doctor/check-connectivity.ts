@@ -1,8 +1,7 @@
 import { ClusterMember } from '#proto'
-import { INSTALL_WIREGUARD } from '../../common/rules/data-path.js'
+import { INSTALL_WIREGUARD, usedTunnelPorts } from '../../common/rules/data-path.js'
 import type { OverlayContext } from '../context.js'
 import type { NetworkProblem } from '../contract.js'
-import { tunnelPorts } from '../encryption/wireguard-keys.js'
 import { mappedAddress } from '../ingress/host-route.js'
 import { overheadOf } from '../mtu.js'
 import type { DataPathProbes } from '../probes/data-path-probes.js'
@@ -135,10 +134,10 @@ function diagnoseUnreachable(
   unreachable: readonly ExpectedNetwork[],
   peer: ClusterMember,
 ): Promise<{ cause: string; remedy: string }> {
-  const { wire, self } = unreachable[0]!
+  const { wire, self, isWireGuardDataPath = false } = unreachable[0]!
   const ports = [
     ...(unreachable.every(usesEncryption) ? [] : [wire.port]),
-    ...(unreachable.some(usesEncryption) ? tunnelPorts(wire.port) : []),
+    ...(unreachable.some(usesEncryption) ? usedTunnelPorts(wire.port, isWireGuardDataPath) : []),
   ]
   return unreachableCause(
     { self: self ?? ClusterMember.create(), peer, ports },

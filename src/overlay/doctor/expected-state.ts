@@ -18,6 +18,7 @@ export interface ExpectedNetwork {
   readonly packetMtu: number
   /** Whether its traffic uses the WireGuard tunnels, by its own option or by the cluster's data path. */
   readonly isEncrypted: boolean
+  readonly isWireGuardDataPath?: boolean
   readonly isOverIpv6: boolean
   readonly nodeId: string
   /** Null until the managers have sent the members. */

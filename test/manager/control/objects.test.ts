@@ -28,6 +28,7 @@ import {
   WatchRequest,
 } from '#proto'
 import type { ShoalError } from '../../../src/common/index.js'
+import { lookUpPresentNode } from '../../../src/manager/index.js'
 import { ControlLab, NOTHING, named, spec } from './lab.js'
 
 const { KIND_CLUSTER, KIND_NETWORK, KIND_NODE, KIND_SECRET, KIND_SERVICE, KIND_TASK } = ObjectKind
@@ -134,6 +135,16 @@ test('nodes are found by host name unless two have it', async (t) => {
   await t.throwsAsync(lab.get(KIND_NODE, 'alpha'), {
     message: 'node alpha is ambiguous (2 matches found)',
   })
+})
+
+test('for a trace, the host name of a lost node means its replacement', async (t) => {
+  const lab = await ControlLab.create()
+  const inState = (state: NodeState) => lab.node({ status: NodeStatus.create({ state }) }, { hostname: 'alpha' })
+  const [lost, present] = [await inState(NodeState.NODE_DOWN), await inState(NodeState.NODE_READY)]
+  const found = (reference: string): string => lookUpPresentNode(lab.store.view(), reference).id
+  t.deepEqual([found('alpha'), found(lost.id)], [present.id, lost.id])
+  await inState(NodeState.NODE_READY)
+  t.throws(() => found('alpha'), { message: /is ambiguous/ })
 })
 
 test('node filters: id, name, role, engine and node labels, membership; an unknown one is refused', async (t) => {

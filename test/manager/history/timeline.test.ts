@@ -325,15 +325,16 @@ test("a job's failed runs stay within the history limit, and are no problem afte
   t.deepEqual(await states(), expected)
 })
 
-test('a service that enters a crash loop is not called resolved', async (t) => {
-  const { c, m } = await start()
-  c.behaviours.set('crash', { ...CRASHES, runMs: 1 })
-  await c.createService('web', { image: 'crash' })
-  await c.clock.advance(40_000)
-  const text = (await m.lines({ kinds: ['problem'] })).join('\n')
-  t.regex(text, /superseded by another problem/)
-  t.notRegex(text, /resolved/)
-})
+for (const runMs of [1, 300])
+  test(`a service that enters a crash loop after ${runMs} ms is not called resolved`, async (t) => {
+    const { c, m } = await start()
+    c.behaviours.set('crash', { ...CRASHES, runMs })
+    await c.createService('web', { image: 'crash' })
+    await c.clock.advance(40_000)
+    const text = (await m.lines({ kinds: ['problem'] })).join('\n')
+    t.regex(text, runMs === 1 ? /superseded by another problem/ : /crash loop/)
+    t.notRegex(text, /resolved/)
+  })
 
 test('the last lines of a job that exceeds its time limit are kept', async (t) => {
   const { c, m } = await start()

@@ -1,6 +1,7 @@
 import test from 'ava'
 import {
   Cluster,
+  DataPathMode,
   ManagerStatus,
   Meta,
   MissingAddress,
@@ -61,6 +62,17 @@ test('a pair that both nodes report is one problem, with the ports of its transp
   ])
   const tunnel = { isTunnel: true }
   t.regex(problems(node('a', ['b'], tunnel), node('b', ['a'], tunnel)).join(), /with b on UDP ports 4790, 4791;/)
+})
+
+test('with the WireGuard data path, a broken pair needs one port', (t) => {
+  const nodes = [node('a', ['b'], { isTunnel: true }), node('b', ['a'], { isTunnel: true })]
+  for (const { description } of nodes) description!.dataPathKeys = Array(2).fill(`${'A'.repeat(43)}=`)
+  const cluster = Cluster.create({
+    dataPathPort: 4789,
+    dataPath: { mode: DataPathMode.DATA_PATH_WIREGUARD, mtu: 1500 },
+  })
+  const view = { list: () => nodes, cluster: () => cluster } as unknown as ReadView
+  t.regex(dataPathProblems(view, 0)[0]!.cause, /with b on UDP port 4790$/)
 })
 
 test('a broken data path names --behind-nat for a worker that connects from another address than its own', (t) => {
