@@ -30,7 +30,11 @@ checks:
       web: { original: true, replicas: 4 }
   - goal: A container of web has failed
     timeline:
-      - { kind: task, subject: web, missing: no container of web was killed yet }
+      - kind: task
+        subject: web
+        except: [lost with its node, host or daemon went down, while the daemon was down]
+        missing: no container of web was killed yet
+    hint: Kill only the container. The failure of a whole host does not count.
 
 solution: |
   shoal service scale web=4

@@ -9,6 +9,9 @@ task: |
   2. Store it in a secret named db_password.
   3. Give db that secret, as /run/secrets/db_password, and remove the variable.
   4. Inspect the secret: is its value shown?
+  5. Inspect db again: PreviousSpec, which is kept for a rollback, still has the
+     password. Moving a password that has leaked does not make it secret again.
+     On a real system, you have to change it too.
 
   Commands: shoal service inspect, shoal secret create, shoal service update,
             shoal secret inspect, shoal exec db.1 COMMAND
@@ -30,11 +33,13 @@ checks:
     services:
       db: { secrets: [db_password] }
     exec:
-      db: grep -qx k7-Tq2-x9 /run/secrets/db_password
+      db:
+        run: grep -qx k7-Tq2-x9 /run/secrets/db_password
+        missing: a task of db does not find the password in that file
     hint: The secret has to contain the password and nothing else.
-  - goal: The password is no longer in the environment of db
-    exec:
-      db: test -z "$(env | grep k7-Tq2-x9)"
+  - goal: The password is no longer in the specification of db
+    services:
+      db: { spec-without: k7-Tq2-x9 }
 
 solution: |
   shoal service inspect --format '{{.Spec.TaskTemplate.ContainerSpec.Env}}' db

@@ -23,10 +23,10 @@ setup: |
   shoal service create --quiet --name web --replicas 4 --update-monitor 1s localhost/web
 
 checks:
-  - goal: w1 was drained, and then rebooted
+  - goal: w1 was rebooted while it was drained
     timeline:
-      - { subject: w1, message: was drained, missing: w1 was not drained yet }
-      - { subject: w1, message: was rebooted, missing: w1 was not rebooted after its drain }
+      - { subject: w1, message: was drained, until: was activated, missing: w1 was not drained yet }
+      - { kind: power, subject: w1, message: was switched off, missing: w1 was not switched off while it was drained }
   - goal: w1 is active, and web runs its 4 replicas on both nodes
     nodes:
       w1: { availability: active }
@@ -37,6 +37,5 @@ solution: |
   shoal node update --availability drain --wait w1
   shoal lab kill w1
   shoal lab start w1
-  until shoal timeline --node w1 | grep 'was rebooted'; do sleep 1; done
   shoal node update --availability active w1
   shoal swarm rebalance

@@ -27,9 +27,9 @@ setup: |
 checks:
   - goal: web was scaled while the old leader was off
     timeline:
-      - { kind: election, message: ', after', missing: no other manager has become the leader yet }
-      - { subject: web, message: was scaled, missing: web was not scaled after the election }
-      - { kind: node, message: was rebooted, missing: no host was started again after that }
+      - { kind: power, message: was switched off, until: was switched on, missing: no host was switched off yet }
+      - { kind: election, message: ', after', missing: no other manager has become the leader while a host was off }
+      - { subject: web, message: was scaled, missing: web was not scaled while the old leader was off }
     hint: If you have taken the steps in another order, repeat them, with another number of replicas.
   - goal: web runs 3 replicas or more
     services:

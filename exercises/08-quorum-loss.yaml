@@ -8,13 +8,13 @@ task: |
 
   1. Try to list the nodes, and read the error.
   2. Make m1 continue as the only manager. Keep the swarm and its service web.
-  3. Remove the old nodes of m2 and m3.
+  3. Remove the old nodes of m2 and m3. A manager has to be demoted first.
   4. Join both hosts as managers again, so that the swarm survives the next failure.
 
   "shoal lab exec HOST COMMAND" runs a command on a host.
 
-  Commands: shoal status, shoal swarm recover, shoal node ls, shoal node rm,
-            shoal swarm join-token, shoal swarm join
+  Commands: shoal status, shoal swarm recover, shoal node ls, shoal node demote,
+            shoal node rm, shoal swarm join-token, shoal swarm join
   Manual:   docs/manual/recover.md, "The quorum"
 
 lab:
@@ -40,6 +40,7 @@ checks:
 
 solution: |
   shoal lab exec m1 shoal swarm recover --force
+  shoal lab exec m1 shoal node demote m2 m3
   shoal lab exec m1 shoal node rm --force m2 m3
   TOKEN=$(shoal lab exec m1 shoal swarm join-token --quiet manager)
   shoal lab exec m2 shoal swarm join --token "$TOKEN" m1

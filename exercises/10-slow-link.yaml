@@ -37,7 +37,7 @@ checks:
       large: { min-size: 400000 }
   - goal: web runs its 3 replicas in site a
     services:
-      web: { original: true, replicas: 3, not-on: [m3], constrained: true }
+      web: { original: true, replicas: 3, not-on: [m3], constraints-exclude: [m3] }
 
 solution: |
   shoal lab link a b --rate 1mbit

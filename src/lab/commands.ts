@@ -32,7 +32,7 @@ import {
 } from './simulated.js'
 import { checkNotRestoring, deleteSnapshot, readSnapshot, restoreSnapshot, saveSnapshot } from './snapshots.js'
 import { effectText, endpointsText, labLines, listLines, raftLines, withTime } from './status.js'
-import { canRecover, formSwarm, leaveSwarm, lockedHosts, lockedText, waitForSwarm } from './swarm.js'
+import { canRecover, formSwarm, leaveSwarm, lockedHosts, lockedText, waitForSwarm, waitUntilRegistered } from './swarm.js'
 import {
   defaultRole,
   LINK_KEYS,
@@ -408,9 +408,13 @@ export async function start(name: string, host: string, print: Print): Promise<v
   }
   if (!lab.isRunning) requireOutsideExec('start')
   if (!lab.isRunning && lab.plan.internet) await checkSubnet(lab.plan)
+  const wasOff = lab.record.poweredOff.includes(host)
+  const startMs = lab.clock.now()
   await lab.start(lab.host(host))
   await loadMissedImages(lab, [lab.host(host)], print)
   const locked = await lockedHosts(lab, [lab.host(host)])
+  if (wasOff && locked.length === 0)
+    await waitUntilRegistered(lab, lab.host(host), startMs).catch((e: Error) => print(e.message))
   print(`${host} answers`)
   if (locked.length > 0) print(lockedText(locked))
 }

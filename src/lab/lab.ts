@@ -65,6 +65,7 @@ import {
   RECORD,
   readRecord,
   withFileLock,
+  withPoweredOff,
   writeRecord,
 } from './record.js'
 import { replaceOutsideAddress, routerOf, routersOf } from './router.js'
@@ -271,11 +272,12 @@ export class Lab {
    */
   kill(host: LabHost, { flushes = false }: { readonly flushes?: boolean } = {}): Promise<void> {
     return this.#locked(hostLock(host), async () => {
+      const timeMs = this.clock.now()
       if (this.isRunning) await setLinkUp(this.plan, host, false)
       await powerOff(this.plan, host, this.clock, { flushes })
-      await this.update(({ pids: { [host.name]: _, ...pids }, poweredOff, frozen }) => ({
+      await this.update(({ pids: { [host.name]: _, ...pids }, frozen, ...record }) => ({
         pids,
-        poweredOff: [...without(poweredOff, host), host.name],
+        ...withPoweredOff(record, [...without(record.poweredOff, host), host.name], timeMs),
         frozen: without(frozen, host),
       }))
       if (this.isRunning) await this.#mountStorage(host)
@@ -374,7 +376,10 @@ export class Lab {
   /** Powers off all hosts at once, and releases everything but the lab's files. Faults are kept. */
   async stop(): Promise<void> {
     await this.#release()
-    await this.update(({ plan }) => ({ pids: {}, frozen: [], poweredOff: plan.hosts.map((h) => h.name) }))
+    await this.update((record) => {
+      const names = record.plan.hosts.map((h) => h.name)
+      return { pids: {}, frozen: [], ...withPoweredOff(record, names, this.clock.now()) }
+    })
     if (this.plan.diskBytes) for (const host of this.plan.hosts) await waitUntilDetached(host, this.clock)
   }
 
@@ -517,9 +522,9 @@ export class Lab {
     await writeSettings(this.plan, host, this.#engineOf(host), this.#record.engine.flags)
     await setLinkUp(this.plan, host, true)
     const daemon = processId(spawnDaemon(this.#record, host))
-    await this.update(({ pids, poweredOff, frozen }) => ({
+    await this.update(({ pids, frozen, ...record }) => ({
       pids: { ...pids, [host.name]: daemon },
-      poweredOff: without(poweredOff, host),
+      ...withPoweredOff(record, without(record.poweredOff, host), this.clock.now()),
       frozen: without(frozen, host),
     }))
     return daemon.pid

@@ -16,6 +16,7 @@ const FORMAT = 2
 const FORMAT_WITH_DISKS = 3
 /** That of an IPv6-only lab, whose switch an earlier version would give an IPv4 address. */
 const FORMAT_WITH_IPV6 = 4
+const POWER_CHANGES_MAX = 200
 const LOCK_POLL_MS = 10
 /** The longest operation is a deploy that builds images. */
 const LOCK_TIMEOUT_MS = 30 * 60_000
@@ -28,6 +29,13 @@ export interface ProcessId {
   readonly bootId?: string
 }
 
+/** A host was switched on or off. */
+export interface PowerChange {
+  readonly host: string
+  readonly isOn: boolean
+  readonly timeMs: number
+}
+
 /** The state of a lab that is not in the kernel, or has to survive a reboot. */
 export interface LabRecord {
   readonly format: number
@@ -37,6 +45,8 @@ export interface LabRecord {
   readonly pids: Readonly<Record<string, ProcessId>>
   readonly faults: readonly Fault[]
   readonly poweredOff: readonly string[]
+  /** The latest ones, oldest first. */
+  readonly powerChanges?: readonly PowerChange[]
   readonly frozen: readonly string[]
   /** The process that created the lab. It tells this lab from a later one of the same name. */
   readonly creator?: ProcessId
@@ -50,6 +60,17 @@ export interface LabRecord {
 
 /** What a record has by default. */
 export const EMPTY_STATE = { format: FORMAT, pids: {}, faults: [], poweredOff: [], frozen: [] } as const
+
+/** The fields of a record after a change of the hosts that are off. */
+export function withPoweredOff(
+  before: Pick<LabRecord, 'poweredOff' | 'powerChanges'>,
+  poweredOff: readonly string[],
+  timeMs: number,
+): Pick<LabRecord, 'poweredOff' | 'powerChanges'> {
+  const changed = new Set(before.poweredOff).symmetricDifference(new Set(poweredOff))
+  const changes = [...changed].map((host) => ({ host, isOn: !poweredOff.includes(host), timeMs }))
+  return { poweredOff, powerChanges: [...(before.powerChanges ?? []), ...changes].slice(-POWER_CHANGES_MAX) }
+}
 
 let ownBootId: string | undefined
 const bootId = (): string => {

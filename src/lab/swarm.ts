@@ -1,11 +1,12 @@
 // Makes the swarm on a lab's hosts match the plan, through the Engine API.
 
 import type { NodeJson } from '../common/api/node.js'
+import type { TimelineJson } from '../common/api/timeline.js'
 import { conflict, ShoalError, unavailable, unimplemented } from '../common/errors.js'
 import { joinHostPort } from '../common/host-port.js'
 import { shellWord } from '../common/shell-word.js'
 import { call } from './api-client.js'
-import { engineVersion, shoalCommand } from './binaries.js'
+import { engineVersion, SHOALD, shoalCommand } from './binaries.js'
 import type { Lab } from './lab.js'
 import { type LabHost, type LabPlan, nodeLabels } from './plan.js'
 import { settleAll, until } from './wait.js'
@@ -239,6 +240,25 @@ async function waitForMembers(lab: Lab, hosts: readonly LabHost[]): Promise<void
     manager,
     ids.filter((id) => known.includes(id)),
   )
+}
+
+/**
+ * Waits until the node of a host that was switched on at `sinceMs` has registered again. After a short outage it is listed
+ * as ready before that, but gets no tasks. Only the timeline shows the difference, and other engines may have none.
+ */
+export async function waitUntilRegistered(lab: Lab, host: LabHost, sinceMs: number): Promise<void> {
+  const { hosts } = lab.plan
+  if (hosts.some((h) => (h.engine ?? lab.record.engine.path) !== SHOALD)) return
+  const manager = canRecover(lab, await lockedHosts(lab, hosts)) && (await findManager(lab, hosts))
+  if (!manager) return
+  const { NodeID } = await swarmInfo(host)
+  if (!(await listNodes(manager)).some(({ ID }) => ID === NodeID)) return
+  const hasRegistered = async (): Promise<boolean> =>
+    (await call<TimelineJson>(manager.socket, 'GET', '/shoal/timeline', QUERY)).Entries.some(
+      ({ Message, Nodes, LastTime }) =>
+        Message === 'was rebooted' && Nodes.some(({ ID }) => ID === NodeID) && Date.parse(LastTime) >= sinceMs,
+    )
+  await until(`${host.name} has registered with the swarm`, lab.clock, hasRegistered, { timeoutS: 30 })
 }
 
 /** Takes a host out of the swarm that the other hosts are in, if there is one. The host may be down. */

@@ -6,8 +6,10 @@ import test from 'ava'
 import { builtInFiles, findExercise } from '../../src/lab/exercises/catalog.js'
 import { type Exercise, readExercise } from '../../src/lab/exercises/file.js'
 import { judge } from '../../src/lab/exercises/judge.js'
-import { type HostState, type LabState, whyNoLeader } from '../../src/lab/exercises/state.js'
+import { runSetup } from '../../src/lab/exercises/prepare.js'
+import { type HostState, type LabState, type SwarmState, whyNoLeader } from '../../src/lab/exercises/state.js'
 import { forStudent } from '../../src/lab/exercises/texts.js'
+import { withPoweredOff } from '../../src/lab/record.js'
 import { readPage } from '../docs/pages.js'
 
 const dir = mkdtempSync(join(tmpdir(), 'shoal-exercise-'))
@@ -23,13 +25,18 @@ const withCheck = (check: string): string =>
 
 const timeAt = (seconds: number): string => new Date(seconds * 1000).toISOString()
 
+type Entry = readonly [kind: string, subject: string, message: string]
+const SETUP: Entry = ['deploy', 'web', 'was created']
+const off = (host: string): Entry => ['power', host, 'off']
+const on = (host: string): Entry => ['power', host, 'on']
+
 interface Situation {
   readonly hosts?: Readonly<Record<string, HostState['state']>>
   /** The hosts of web's tasks. Without them, there is no such service. */
   readonly tasks?: readonly string[]
   readonly service?: object
-  /** Kind, subject and message, a second apart. The exercise begins after the first. */
-  readonly timeline?: readonly (readonly [string, string, string])[]
+  /** A second apart. The exercise begins after the first. */
+  readonly timeline?: readonly Entry[]
   readonly faults?: LabState['faults']
 }
 
@@ -39,8 +46,9 @@ function stateOf({ hosts = { m1: 'up', w1: 'up' }, tasks, service, timeline = []
     cluster: { CreatedAt: timeAt(0), Spec: {} },
     nodes: Object.keys(hosts).map((ID) => ({
       ID,
-      Spec: { Role: roleOf(ID), Availability: 'active' },
-      Description: { Hostname: ID, Engine: { EngineVersion: '1' } },
+      CreatedAt: timeAt(0),
+      Spec: { Role: roleOf(ID), Availability: 'active', Labels: { site: ID === 'm3' ? 'b' : 'a' } },
+      Description: { Hostname: ID, Platform: { OS: 'linux', Architecture: 'x86_64' }, Engine: { EngineVersion: '1' } },
       Status: { State: 'ready' },
       ...(roleOf(ID) === 'manager' && { ManagerStatus: { Reachability: 'reachable' } }),
     })),
@@ -65,14 +73,15 @@ function stateOf({ hosts = { m1: 'up', w1: 'up' }, tasks, service, timeline = []
     networks: [],
     secrets: [],
     configs: [],
-    timeline: timeline.map(([Kind, Name, Message], i) => {
+    timeline: timeline.flatMap(([Kind, Name, Message], i) => {
       const Time = timeAt(i)
-      return { Kind, Subject: { Name }, Message, Time, LastTime: Time }
+      return Kind === 'power' ? [] : { Kind, Subject: { Name }, Message, Time, LastTime: Time }
     }),
   }
   return {
     hosts: Object.entries(hosts).map(([name, state]) => ({ name, state, role: roleOf(name) })),
     faults,
+    powerChanges: timeline.flatMap(([kind, host, state], i) => (kind === 'power' ? { host, isOn: state === 'on', timeMs: i * 1000 } : [])),
     swarm: swarm as unknown as LabState['swarm'],
     startMs: 500,
     exec: () => Promise.resolve({ status: 1, output: 'first\r\nrefused\r\n' }),
@@ -114,6 +123,7 @@ test('each mistake is reported with its place, value and remedy', (t) => {
     [withCheck('hosts: { m9: up }')]: 'the lab has no host "m9": use m1, w1',
     [withCheck('links: [{ between: [m1, x], partition: true }]')]: 'no host or site "x": use m1, w1',
     [withCheck('links: [{ between: [m1, w1], rate: slow }]')]: 'invalid rate "slow"',
+    [withCheck('exec: { web: { missing: d } }')]: '"run" is missing',
     [withCheck('healed: false')]: '"false" checks nothing: use true, or remove the key',
     [withCheck('timeline: [{ kind: node }]')]: 'an entry needs "missing"',
     [`${withCheck('healed: true')}  - { goal: c, healed: true }`]: 'checks[1]: another check has the goal "c"',
@@ -151,19 +161,110 @@ test('no exercise is solved without a leader, or without its service', async (t)
 
 test('a drain counts only in the right order, after the setup, and with the same service', async (t) => {
   const drain = builtIn('06-drain')
-  const [drained, rebooted] = [['node', 'w1', 'was drained'] as const, ['node', 'w1', 'was rebooted'] as const]
-  const solved = { tasks: ['m1', 'm1', 'w1', 'w1'], timeline: [rebooted, drained, rebooted] }
+  const drained: Entry = ['node', 'w1', 'was drained']
+  const activated: Entry = ['node', 'w1', 'was activated']
+  const reboot = [off('w1'), on('w1')]
+  const solved = { tasks: ['m1', 'm1', 'w1', 'w1'], timeline: [SETUP, drained, ...reboot, activated] }
   const after = (change: Situation): Promise<string[]> => missing(drain, stateOf({ ...solved, ...change }))
   t.deepEqual(await after({}), [])
-  t.deepEqual(await after({ timeline: [drained, rebooted] }), ['w1 was not drained yet'])
-  t.deepEqual(await after({ timeline: [drained, rebooted, drained] }), ['w1 was not rebooted after its drain'])
+  t.deepEqual(await after({ timeline: [drained, ...reboot] }), ['w1 was not drained yet'])
+  for (const wrong of [
+    [...reboot, drained, activated],
+    [drained, activated, ...reboot],
+    [off('w1'), drained, on('w1'), activated],
+    [drained, off('m1'), on('m1'), activated],
+  ]) {
+    t.deepEqual(await after({ timeline: [SETUP, ...wrong] }), ['w1 was not switched off while it was drained'])
+    t.deepEqual(await after({ timeline: [SETUP, ...wrong, ...solved.timeline] }), [])
+  }
   t.deepEqual(await after({ tasks: ['m1', 'm1', 'm1', 'm1'] }), ['web has no task on w1'])
   t.deepEqual(await after({ tasks: [] }), ['web has 0 replicas, not 4'])
   t.deepEqual(await after({ hosts: { m1: 'up', w1: 'off' } }), ['w1 is off', 'web has no task on w1'])
   t.regex((await after({ service: { CreatedAt: timeAt(1) } })).join(), /^web was replaced by a new one/)
   t.deepEqual(await after({ service: { UpdateStatus: { State: 'paused' } } }), [
-    'web has an update that failed and is paused',
+    'web has an update that failed and is paused: see "shoal service ps web"',
   ])
+})
+
+test('the lab records a change of power once', (t) => {
+  const killed = withPoweredOff({ poweredOff: [] }, ['w1'], 1)
+  t.deepEqual(withPoweredOff(withPoweredOff(killed, ['w1'], 2), [], 3).powerChanges, [
+    { host: 'w1', isOn: false, timeMs: 1 },
+    { host: 'w1', isOn: true, timeMs: 3 },
+  ])
+})
+
+const MANAGERS = { m1: 'up', m2: 'up', m3: 'up' } as const
+
+test('the loss of the leader counts only if web was scaled while that host was off', async (t) => {
+  const elected: Entry = ['election', 'm2', 'became the leader, after m1']
+  const scaled: Entry = ['service', 'web', 'was scaled from 1 to 3']
+  const after = (...entries: Entry[]): Promise<string[]> =>
+    missing(builtIn('07-leader-loss'), stateOf({ hosts: MANAGERS, tasks: ['m1', 'm2', 'm3'], timeline: [SETUP, ...entries] }))
+  const tooLate = ['web was not scaled while the old leader was off']
+  t.deepEqual(await after(off('m1'), elected, scaled, on('m1')), [])
+  t.deepEqual(await after(off('m3'), off('m1'), on('m3'), elected, scaled, on('m1')), [])
+  t.deepEqual(await after(off('m1'), elected, on('m1'), scaled, off('m3'), on('m3')), tooLate)
+  t.deepEqual(await after(off('m1'), elected, on('m1'), off('m3'), scaled, on('m3')), tooLate)
+})
+
+test('the failure of a host is no killed container', async (t) => {
+  const after = (message: string): Promise<string[]> =>
+    missing(builtIn('02-scaling'), stateOf({ tasks: ['m1', 'm1', 'w1', 'w1'], timeline: [SETUP, ['task', 'web', message]] }))
+  for (const message of ['a task failed: non-zero exit (137)', 'a task exited with status 0'])
+    t.deepEqual(await after(message), [])
+  for (const message of ['a task was lost with its node', 'a task failed: non-zero exit (255): its host or daemon went down'])
+    t.deepEqual(await after(message), ['no container of web was killed yet'])
+})
+
+test('the constraints have to exclude the slow site, and a pending task is reported', async (t) => {
+  const { checks, ...exercise } = builtIn('10-slow-link')
+  const stateWith = (Constraints: string[], more = {}): LabState => {
+    const Spec = { Name: 'web', TaskTemplate: { Placement: { Constraints } } }
+    return stateOf({ hosts: MANAGERS, tasks: ['m1', 'm1', 'm2'], service: { Spec, ...more } })
+  }
+  const found = (state: LabState): Promise<string[]> => missing({ ...exercise, checks: checks.slice(-1) }, state)
+  for (const right of ['node.labels.site==a', 'node.labels.site != B', 'node.hostname!=m3', 'node.id!=m3'])
+    t.deepEqual(await found(stateWith(['node.role==manager', right])), [], right)
+  for (const wrong of ['node.platform.os==linux', 'node.platform.arch==amd64', 'engine.labels.site!=b'])
+    t.deepEqual(await found(stateWith([wrong])), ['the constraints of web still allow m3'], wrong)
+  const state = stateWith(['site==a'], { UpdateStatus: { State: 'updating' } })
+  Object.assign((state.swarm as SwarmState).tasks[0]!, { Status: { State: 'pending' } })
+  t.deepEqual(await found(state), ['web is still being updated, and has a pending task: see "shoal service ps web"'])
+})
+
+test('the password may be nowhere in the specification, and the check does not print it', async (t) => {
+  const password = 'k7-Tq2-x9'
+  const places = {
+    'Spec.TaskTemplate.ContainerSpec.Env': { TaskTemplate: { ContainerSpec: { Env: [`DB_PASSWORD=${password}`] } } },
+    'Spec.Labels.pw': { Labels: { pw: password } },
+    'Spec.Labels': { Labels: { [password]: '' } },
+  }
+  for (const [path, spec] of Object.entries(places)) {
+    const lines = await missing(builtIn('04-secrets'), stateOf({ tasks: ['m1'], service: { Spec: { Name: 'db', ...spec } } }))
+    t.deepEqual(lines.slice(-2), ['a task of db does not find the password in that file', `db still has it in ${path}`])
+    t.false(lines.join().includes(password))
+  }
+})
+
+test('the old node of a host that has left is not taken for one that joins', async (t) => {
+  const exercise = read(withCheck('nodes: { m2: { role: manager } }'))
+  const state = stateOf({ hosts: MANAGERS })
+  const swarm = state.swarm as SwarmState
+  const { ManagerStatus: _, ...old } = swarm.nodes[1]!
+  const hosts = state.hosts.map((host) => (host.name === 'm2' ? { ...host, role: '' as const } : host))
+  t.deepEqual(await missing(exercise, { ...state, hosts, swarm: { ...swarm, nodes: [old] } }), [
+    'm2 has left the swarm, which still lists its old node',
+  ])
+  const nodes = [old, { ...swarm.nodes[1]!, CreatedAt: timeAt(1) }]
+  t.deepEqual(await missing(exercise, { ...state, swarm: { ...swarm, nodes } }), [])
+})
+
+test('a failed setup is reported with the line that has the cause', async (t) => {
+  const exercise = read(`${withCheck('healed: true')}setup: shoal service craete`)
+  await t.throwsAsync(runSetup(exercise, { name: 'exsetup', dir }), {
+    message: /setup: ended with status 1\n {2}shoal: unknown command: shoal service craete\n/,
+  })
 })
 
 test('a partition counts in both directions, and stays counted once it was seen', async (t) => {
@@ -198,7 +299,7 @@ test('the other conditions say what they have found', async (t) => {
     'services: { web: { image: web } }': 'web has the image web:2, not web',
     'services: { web: { inspect: { Spec.Mode: x } } }': 'Spec.Mode of web is not set, not x',
     'services: { web: { not-on: [w1] } }': 'web has a task on w1',
-    'services: { web: { constrained: true } }': 'web has no placement constraint',
+    'services: { web: { constraints-exclude: [w1] } }': 'web has no placement constraint',
     'services: { web: { original-tasks: true } }':
       'tasks of web were replaced: start the exercise again, and keep them running',
     'nodes: { w1: { role: manager } }': 'w1 is a worker, not a manager',

@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers'
 import test, { type ExecutionContext } from 'ava'
 import { systemClock } from '../../src/common/clock.js'
 import { IMAGES_DIR } from '../../src/lab/image-store.js'
-import { type ImageLab, loadImages, loadMissedImages } from '../../src/lab/images.js'
+import { type ImageLab, imagesToCopy, loadImages, loadMissedImages } from '../../src/lab/images.js'
 import type { LabHost } from '../../src/lab/plan.js'
 
 /** Image IDs by name. As JSON, it is an archive. */
@@ -138,4 +138,11 @@ test('a new host does not bring back a version that a build on a manager has rep
   await lab.load({ app: '1', db: '1' })
   m1.images.app = 'built'
   t.deepEqual((await lab.add('m2')).images, { db: '1' })
+})
+
+test('a name that is neither a file nor an image is reported as both', async (t) => {
+  const engine = { get: () => Promise.reject(new Error('Cannot connect')) }
+  await t.throwsAsync(imagesToCopy(['mine.tr'], async () => engine as never), {
+    message: /^cannot load image mine\.tr: no such file, and .*: Cannot connect\n/,
+  })
 })

@@ -1,8 +1,8 @@
 // The conditions of a check. Each is read from the file, and becomes a function of the lab's state.
 import type { NodeJson } from '../../common/api/node.js'
 import type { ServiceJson } from '../../common/api/service.js'
-import { TIMELINE_KINDS } from '../../common/api/timeline.js'
 import { printable } from '../../common/printable.js'
+import { isMapping } from '../../compose/index.js'
 import { checkEndpoints, directions } from '../faults.js'
 import type { Value } from '../file.js'
 import type { HostSpec } from '../plan.js'
@@ -21,6 +21,7 @@ import {
   serviceRuns,
 } from './rules.js'
 import { HOST_STATES, hostText, type LabState, type SwarmState } from './state.js'
+import { firstMissing, readStep } from './timeline.js'
 import { oneOf, requireTrue, verbatim } from './values.js'
 
 const OUTPUT_LENGTH_MAX = 200
@@ -74,11 +75,11 @@ const bySpecName = <T extends { readonly Spec: { readonly Name?: string } }>(
 
 const findService = ({ services }: SwarmState, name: string): ServiceJson | undefined => bySpecName(services, name)
 
-/** A host that has joined again has two nodes, of which the old one is down. */
-function findNode({ nodes }: SwarmState, name: string): NodeJson | undefined {
-  const all = nodes.filter((node) => node.Description.Hostname === name)
-  return all.find((node) => node.Status.State === 'ready') ?? all[0]
-}
+/** A host that has joined again has two nodes, of which the newer one counts. */
+const findNode = ({ nodes }: SwarmState, name: string): NodeJson | undefined =>
+  nodes
+    .filter((node) => node.Description.Hostname === name)
+    .sort((a, b) => Date.parse(b.CreatedAt) - Date.parse(a.CreatedAt))[0]
 
 const readSwarm: Reader = (value) => {
   if (value.entries().length === 0) return []
@@ -131,7 +132,9 @@ const readHealed: Reader = (value) => {
 
 const readExec: Reader = (value) =>
   value.entries().map(([name, item]) => {
-    const command = verbatim(item)
+    const { run, missing } = isMapping(item.tree) ? item.fields(['run', 'missing']) : { run: item, missing: undefined }
+    const command = verbatim(run ?? item.at.fail('"run" is missing: give the shell command'))
+    const ownText = missing && verbatim(missing)
     return ofSwarm(async (context) => {
       const service = findService(context.swarm, name)
       if (!service) return `the swarm has no service ${name}`
@@ -142,36 +145,13 @@ const readExec: Reader = (value) =>
         .exec(running.host, running.task.Status.ContainerStatus?.ContainerID ?? '', command)
         .catch((e: Error) => ({ status: 1, output: e.message }))
       const lastLine = printable(output.trim().split('\n').at(-1)!, OUTPUT_LENGTH_MAX)
-      return status !== 0 && `in a task of ${name}, this fails: ${command}${lastLine && ` (${lastLine})`}`
+      return status !== 0 && (ownText ?? `in a task of ${name}, this fails: ${command}${lastLine && ` (${lastLine})`}`)
     })
   })
 
 const readTimeline: Reader = (value) => {
-  const events = value.list().map((item) => {
-    const { kind, subject, message, missing } = item.fields(['kind', 'subject', 'message', 'missing'])
-    if (!missing) return item.at.fail('an entry needs "missing", the text to print until it has happened')
-    if (!kind && !subject && !message) item.at.fail('an entry needs "kind", "subject" or "message"')
-    return {
-      kind: kind && oneOf(kind, TIMELINE_KINDS),
-      subject: subject && verbatim(subject),
-      message: message ? verbatim(message) : '',
-      missing: verbatim(missing),
-    }
-  })
-  const condition = ofSwarm(({ swarm, startMs }) => {
-    let afterMs = startMs
-    for (const { kind, subject, message, missing } of events) {
-      const times = swarm.timeline
-        .filter((entry) => !entry.Problem?.Resolved && entry.Message.includes(message))
-        .filter(({ Kind, Subject }) => (kind ?? Kind) === Kind && (subject ?? Subject.Name) === Subject.Name)
-        .flatMap(({ Time, LastTime }) => [Date.parse(Time), Date.parse(LastTime)])
-        .filter((timeMs) => timeMs > afterMs)
-      if (times.length === 0) return missing
-      afterMs = Math.min(...times)
-    }
-    return false
-  })
-  return events.length > 0 ? [condition] : []
+  const steps = value.list().map(readStep)
+  return steps.length > 0 ? [ofSwarm((context) => firstMissing(steps, context))] : []
 }
 
 const READERS = {

@@ -71,5 +71,7 @@ export async function observe(lab: Lab, startMs: number): Promise<LabState> {
   const swarm = leader
     ? await askLeader(leader.host).catch((e: Error) => e.message.replace(/^GET \S+/, `${leader.name}:`))
     : whyNoLeader(hosts, isPartitioned)
-  return { hosts, faults, swarm, startMs, exec: (host, id, command) => execIn(lab.host(host), id, command) }
+  const { powerChanges = [] } = lab.record
+  const exec: LabState['exec'] = (host, id, command) => execIn(lab.host(host), id, command)
+  return { hosts, faults, powerChanges, swarm, startMs, exec }
 }

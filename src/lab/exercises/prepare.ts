@@ -1,10 +1,11 @@
 // Brings a lab into the state in which an exercise begins.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { closeSync, openSync } from 'node:fs'
+import { closeSync, openSync, readFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { systemClock } from '../../common/clock.js'
 import { conflict, unavailable } from '../../common/errors.js'
+import { printable } from '../../common/printable.js'
 import { createLab, removeIfAbandoned, updateLab } from '../apply.js'
 import { SHOAL, SHOALD } from '../binaries.js'
 import type { Contexts, Terminal } from '../commands.js'
@@ -12,7 +13,6 @@ import { Lab, requireRoot } from '../lab.js'
 import { checkKernelSupport } from '../links.js'
 import { type LabPlan, labSocket, planSpec } from '../plan.js'
 import { checkSubnet, freeSubnet } from '../preflight.js'
-import { lastLines } from '../processes.js'
 import { listSnapshots } from '../snapshots.js'
 import { BUSYBOX, isStatic } from '../web-image.js'
 import { checkStacks } from '../workloads.js'
@@ -22,6 +22,10 @@ import { createNextEngine } from './next-engine.js'
 import { type Progress, readProgress, writeProgress } from './progress.js'
 import { resetLab } from './reset.js'
 import { usesNextEngine, withLabName, withNextEngine } from './texts.js'
+
+/** Enough for an error that is followed by a command's usage. */
+const SETUP_LINES_SHOWN = 10
+const LINE_LENGTH_MAX = 500
 
 /** Says what a lab has that no exercise has made; null if there is nothing. */
 function usersPart({ plan }: Lab, progress: Progress | null): string | null {
@@ -34,7 +38,8 @@ function usersPart({ plan }: Lab, progress: Progress | null): string | null {
   return parts.length > 0 ? `has ${parts.join(' and ')}` : null
 }
 
-async function runSetup({ setup, file }: Exercise, plan: LabPlan): Promise<void> {
+/** @throws unavailable, with the end of the script's output */
+export async function runSetup({ setup, file }: Exercise, plan: Pick<LabPlan, 'name' | 'dir'>): Promise<void> {
   const address = `unix://${labSocket(plan.name)}`
   const PATH = [dirname(SHOAL), process.env.PATH].join(delimiter)
   const env = { ...process.env, PATH, DOCKER_HOST: address, SHOAL_HOST: address, DOCKER_CONTEXT: undefined }
@@ -44,10 +49,12 @@ async function runSetup({ setup, file }: Exercise, plan: LabPlan): Promise<void>
   const child = spawn('sh', ['-ec', script], { cwd: dirname(file), env, stdio: ['ignore', out, out] })
   closeSync(out)
   const [status, signal] = (await once(child, 'exit')) as [number | null, string | null]
-  if (status !== 0)
-    throw unavailable(
+  if (status === 0) return
+  const lines = readFileSync(log, 'utf8').split('\n').filter((line) => line.trim() !== '')
+  const shown = lines.slice(-SETUP_LINES_SHOWN).map((line) => `\n  ${printable(line, LINE_LENGTH_MAX)}`)
+  throw unavailable(
       'setupFailed',
-      `${file}: setup: ended with ${signal ?? `status ${status}`}: ${lastLines(log)}\nIts output is in ${log}. Correct the cause, and start the exercise again`,
+      `${file}: setup: ended with ${signal ?? `status ${status}`}${shown.join('')}\nIts output is in ${log}. Correct the cause, and start the exercise again`,
     )
 }
 

@@ -4,6 +4,7 @@ import type { ServiceJson } from '../../common/api/service.js'
 import type { TaskJson } from '../../common/api/task.js'
 import { parseSize } from '../../common/size.js'
 import type { Value } from '../file.js'
+import { meetsConstraints } from './constraints.js'
 import { type DataJson, hostText, type LabState, type SwarmState } from './state.js'
 import { counted, oneOf, readCount, requireTrue, verbatim } from './values.js'
 
@@ -24,6 +25,15 @@ function valuesAt(object: unknown, path: string): unknown[] {
   if (path === '') return [object]
   return Object.entries(object ?? {}).flatMap(([key, value]) =>
     `${path}.`.startsWith(`${key}.`) ? valuesAt(value, path.slice(key.length + 1)) : [],
+  )
+}
+
+/** The paths of the fields that have a text in their value or in one of their keys. */
+function pathsWith(text: string, object: unknown, path: string): string[] {
+  if (Array.isArray(object)) return object.flatMap((item) => pathsWith(text, item, path))
+  if (typeof object !== 'object') return String(object).includes(text) ? [path] : []
+  return Object.entries(object ?? {}).flatMap(([key, value]) =>
+    key.includes(text) ? path : pathsWith(text, value, `${path}.${key}`),
   )
 }
 
@@ -65,15 +75,21 @@ export const SWARM_RULES: RuleReaders<SwarmState['cluster']> = {
   inspect: readInspect,
 }
 
+/** The swarm keeps the node of a host that has left it, with the role that it had. */
+const hasLeft = (name: string, { hosts }: Context): string | false =>
+  hosts.some((host) => host.name === name && host.state === 'up' && host.role === '') &&
+  `${name} has left the swarm, which still lists its old node`
+
 /** A node is ready if its host is up too: the swarm notices a failure only after some seconds. */
 export const nodeInState =
   (wanted: 'ready' | 'down'): Rule<NodeJson> =>
-  ({ Status, ManagerStatus }, name, { hosts }) => {
-    const host = hosts.find((h) => h.name === name)
+  ({ Status, ManagerStatus }, name, context) => {
+    const left = wanted === 'ready' && hasLeft(name, context)
+    if (left) return left
+    const host = context.hosts.find((h) => h.name === name)
     if (wanted === 'ready' && host && host.state !== 'up') return hostText(host)
     if (Status.State !== wanted) return `the swarm lists ${name} as ${Status.State}, not ${wanted}`
     if (wanted === 'down') return false
-    if (host?.role === '') return `${name} has left the swarm`
     return (ManagerStatus?.Reachability ?? 'reachable') !== 'reachable' && `the manager ${name} is unreachable`
   }
 
@@ -81,10 +97,11 @@ export const NODE_RULES: RuleReaders<NodeJson> = {
   state: (value) => nodeInState(oneOf(value, ['ready', 'down'])),
   role(value) {
     const role = oneOf(value, ['manager', 'worker'])
-    return ({ Spec, ManagerStatus }, name) =>
-      Spec.Role === role
+    return ({ Spec, ManagerStatus }, name, context) =>
+      hasLeft(name, context) ||
+      (Spec.Role === role
         ? Boolean(ManagerStatus) !== (role === 'manager') && `${name} is still becoming a ${role}`
-        : `${name} is a ${Spec.Role}, not a ${role}`
+        : `${name} is a ${Spec.Role}, not a ${role}`)
   },
   availability(value) {
     const wanted = oneOf(value, ['active', 'pause', 'drain'])
@@ -123,10 +140,15 @@ const UNFINISHED_UPDATES: Readonly<Record<string, string>> = {
 /** What every service of a check has to be: running all its tasks, with no update left to do. */
 export const serviceRuns: Rule<ServiceJson> = (service, name, context) => {
   const update = UNFINISHED_UPDATES[service.UpdateStatus?.State ?? '']
-  if (update) return `${name} ${update}`
+  const advice = `see "shoal service ps ${name}"`
+  const hasPendingTask = context.swarm.tasks.some(
+    ({ ServiceID, DesiredState, Status }) =>
+      ServiceID === service.ID && ['ready', 'running'].includes(DesiredState) && Status.State === 'pending',
+  )
+  if (update) return `${name} ${update}${hasPendingTask ? ', and has a pending task' : ''}: ${advice}`
   const desired = service.ServiceStatus?.DesiredTasks ?? 0
   const running = runningTasks(service, context).length
-  return running < desired && `${name} runs ${running} of ${counted(desired, 'task')}: see "shoal service ps ${name}"`
+  return running < desired && `${name} runs ${running} of ${counted(desired, 'task')}: ${advice}`
 }
 
 const imageName = (reference = ''): string => reference.replace(/(:latest)?(@.*)?$/, '')
@@ -174,10 +196,24 @@ export const SERVICE_RULES: RuleReaders<ServiceJson> = {
       return used.length > 0 && `${name} has a task on ${used.join(', ')}`
     }
   },
-  constrained(value) {
-    requireTrue(value)
-    return ({ Spec }, name) =>
-      !Spec.TaskTemplate?.Placement?.Constraints?.length && `${name} has no placement constraint`
+  'constraints-exclude'(value) {
+    const hosts = value.list().map(verbatim)
+    return ({ Spec }, name, { swarm }) => {
+      const constraints = Spec.TaskTemplate?.Placement?.Constraints ?? []
+      if (constraints.length === 0) return `${name} has no placement constraint`
+      const allowed = hosts.filter((host) =>
+        swarm.nodes.some((node) => node.Description.Hostname === host && meetsConstraints(node, constraints)),
+      )
+      return allowed.length > 0 && `the constraints of ${name} still allow ${allowed.join(', ')}`
+    }
+  },
+  'spec-without'(value) {
+    const text = verbatim(value)
+    // The message leaves the text out, since finding it can be a part of the task.
+    return ({ Spec }, name) => {
+      const paths = pathsWith(text, Spec, 'Spec')
+      return paths.length > 0 && `${name} still has it in ${[...new Set(paths)].join(', ')}`
+    }
   },
   'original-tasks'(value) {
     requireTrue(value)

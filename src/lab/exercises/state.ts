@@ -4,6 +4,7 @@ import type { ServiceJson } from '../../common/api/service.js'
 import type { TaskJson } from '../../common/api/task.js'
 import type { TimelineEntryJson } from '../../common/api/timeline.js'
 import type { Direction } from '../faults.js'
+import type { PowerChange } from '../record.js'
 
 export const HOST_STATES = ['up', 'off', 'frozen', 'locked', 'stopped'] as const
 
@@ -43,6 +44,7 @@ export interface SwarmState {
 export interface LabState {
   readonly hosts: readonly HostState[]
   readonly faults: readonly Direction[]
+  readonly powerChanges: readonly PowerChange[]
   /** A text says why the swarm does not answer. */
   readonly swarm: SwarmState | string
   /** When the exercise's setup ended. */

@@ -1,22 +1,8 @@
 import type { Node, Platform, Service, Task } from '#proto'
 import { NodeRole } from '#proto'
 import { normalArch } from '../../common/architecture.js'
-import { hostOf } from '../../common/host-port.js'
-import { inRange } from '../../common/ip.js'
+import { type Constraint, ENGINE_LABEL, isMetBy, NODE_LABEL, parseConstraint } from '../../common/rules/constraint.js'
 import { badSpec } from './errors.js'
-
-/** A constraint, taken apart. */
-export interface Constraint {
-  readonly key: string
-  readonly isEqual: boolean
-  readonly value: string
-}
-
-/** Reads `key==value` or `key!=value`, with or without spaces around the parts; null if the text is neither. */
-export function parseConstraint(text: string): Constraint | null {
-  const m = /^\s*([A-Za-z0-9_.\-/]+)\s*(==|!=)\s*(.*?)\s*$/.exec(text)
-  return m && m[3] !== '' ? { key: m[1]!, isEqual: m[2] === '==', value: m[3]! } : null
-}
 
 /**
  * Parsed constraints, since the same few texts come back for each task of a service. The map is emptied when it becomes
@@ -43,7 +29,7 @@ export function matchesConstraints(constraints: readonly string[], node: Node): 
   for (const text of constraints) {
     const constraint = parseCached(text)
     // The control API refuses constraints that cannot be parsed. If one gets here all the same, it fits no node.
-    if (constraint === null || !matches(constraint, node)) return false
+    if (constraint === null || !isMetBy(constraint, constraintValue(constraint.key, node))) return false
   }
   return true
 }
@@ -60,13 +46,10 @@ export const taskConstraints = ({ spec, quotaConstraints }: Task): readonly stri
 const joined = (own: readonly string[] | undefined, ofQuotas: readonly string[]): readonly string[] =>
   own && ofQuotas.length > 0 ? [...own, ...ofQuotas] : (own ?? ofQuotas)
 
-const NODE_LABEL = 'node.labels.'
-const ENGINE_LABEL = 'engine.labels.'
-
 /** Whether only an operator can make a worker meet the constraint. A new worker meets `!=` and `node.role==worker`. */
 export function isAssignedByManagers({ key, isEqual, value }: Constraint): boolean {
   const word = key.toLowerCase()
-  if (word === 'node.role') return compare(value, 'manager') === isEqual
+  if (word === 'node.role') return (value.toLowerCase() === 'manager') === isEqual
   return isEqual && (word === 'node.id' || word.startsWith(NODE_LABEL))
 }
 
@@ -74,19 +57,6 @@ export function isAssignedByManagers({ key, isEqual, value }: Constraint): boole
 export function isReportedKey(key: string): boolean {
   const word = key.toLowerCase()
   return word !== 'node.id' && word !== 'node.role' && !word.startsWith(NODE_LABEL)
-}
-
-function matches({ key, isEqual, value }: Constraint, node: Node): boolean {
-  const have = constraintValue(key, node)
-  if (have === null) return false
-  switch (key.toLowerCase()) {
-    case 'node.ip':
-      return isAddressIn(have, value) === isEqual
-    case 'node.platform.arch':
-      return (normalArch(have) === normalArch(value)) === isEqual
-    default:
-      return compare(have, value) === isEqual
-  }
 }
 
 /** The node's value for a key, "" for a label that is not there; null if nodes have no such property. */
@@ -113,12 +83,7 @@ export function constraintValue(key: string, node: Node): string | null {
   }
 }
 
-const compare = (a: string, b: string): boolean => a.toLowerCase() === b.toLowerCase()
-
-/** The value is an address or a range; the node's address may have a port or brackets. */
-const isAddressIn = (address: string, value: string): boolean => inRange(hostOf(address), value)
-
-export { normalArch }
+export { type Constraint, normalArch, parseConstraint }
 
 /** @throws invalid `badSpec` */
 export function checkConstraint(text: string): void {
