@@ -32,7 +32,15 @@ import {
 } from './simulated.js'
 import { checkNotRestoring, deleteSnapshot, readSnapshot, restoreSnapshot, saveSnapshot } from './snapshots.js'
 import { effectText, endpointsText, labLines, listLines, raftLines, withTime } from './status.js'
-import { canRecover, formSwarm, leaveSwarm, lockedHosts, lockedText, waitForSwarm, waitUntilRegistered } from './swarm.js'
+import {
+  canRecover,
+  formSwarm,
+  leaveSwarm,
+  lockedHosts,
+  lockedText,
+  waitForSwarm,
+  waitUntilRegistered,
+} from './swarm.js'
 import {
   defaultRole,
   LINK_KEYS,

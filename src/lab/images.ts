@@ -66,7 +66,9 @@ export async function imagesToCopy(
     } catch (e) {
       if (loaded.some(Boolean)) continue
       const why =
-        (e as ApiError).status === 404 ? `the engine at ${engine.host} does not have it` : `the request for an image of that name failed: ${(e as Error).message}`
+        (e as ApiError).status === 404
+          ? `the engine at ${engine.host} does not have it`
+          : `the request for an image of that name failed: ${(e as Error).message}`
       throw notFound(
         'noSuchImage',
         `cannot load image ${name}: no such file, and ${why}\nBuild or pull it first, choose its engine with DOCKER_HOST, or give an archive from "shoal save"`,

@@ -81,7 +81,9 @@ function stateOf({ hosts = { m1: 'up', w1: 'up' }, tasks, service, timeline = []
   return {
     hosts: Object.entries(hosts).map(([name, state]) => ({ name, state, role: roleOf(name) })),
     faults,
-    powerChanges: timeline.flatMap(([kind, host, state], i) => (kind === 'power' ? { host, isOn: state === 'on', timeMs: i * 1000 } : [])),
+    powerChanges: timeline.flatMap(([kind, host, state], i) =>
+      kind === 'power' ? { host, isOn: state === 'on', timeMs: i * 1000 } : [],
+    ),
     swarm: swarm as unknown as LabState['swarm'],
     startMs: 500,
     exec: () => Promise.resolve({ status: 1, output: 'first\r\nrefused\r\n' }),
@@ -200,7 +202,10 @@ test('the loss of the leader counts only if web was scaled while that host was o
   const elected: Entry = ['election', 'm2', 'became the leader, after m1']
   const scaled: Entry = ['service', 'web', 'was scaled from 1 to 3']
   const after = (...entries: Entry[]): Promise<string[]> =>
-    missing(builtIn('07-leader-loss'), stateOf({ hosts: MANAGERS, tasks: ['m1', 'm2', 'm3'], timeline: [SETUP, ...entries] }))
+    missing(
+      builtIn('07-leader-loss'),
+      stateOf({ hosts: MANAGERS, tasks: ['m1', 'm2', 'm3'], timeline: [SETUP, ...entries] }),
+    )
   const tooLate = ['web was not scaled while the old leader was off']
   t.deepEqual(await after(off('m1'), elected, scaled, on('m1')), [])
   t.deepEqual(await after(off('m3'), off('m1'), on('m3'), elected, scaled, on('m1')), [])
@@ -210,10 +215,16 @@ test('the loss of the leader counts only if web was scaled while that host was o
 
 test('the failure of a host is no killed container', async (t) => {
   const after = (message: string): Promise<string[]> =>
-    missing(builtIn('02-scaling'), stateOf({ tasks: ['m1', 'm1', 'w1', 'w1'], timeline: [SETUP, ['task', 'web', message]] }))
+    missing(
+      builtIn('02-scaling'),
+      stateOf({ tasks: ['m1', 'm1', 'w1', 'w1'], timeline: [SETUP, ['task', 'web', message]] }),
+    )
   for (const message of ['a task failed: non-zero exit (137)', 'a task exited with status 0'])
     t.deepEqual(await after(message), [])
-  for (const message of ['a task was lost with its node', 'a task failed: non-zero exit (255): its host or daemon went down'])
+  for (const message of [
+    'a task was lost with its node',
+    'a task failed: non-zero exit (255): its host or daemon went down',
+  ])
     t.deepEqual(await after(message), ['no container of web was killed yet'])
 })
 
@@ -241,7 +252,10 @@ test('the password may be nowhere in the specification, and the check does not p
     'Spec.Labels': { Labels: { [password]: '' } },
   }
   for (const [path, spec] of Object.entries(places)) {
-    const lines = await missing(builtIn('04-secrets'), stateOf({ tasks: ['m1'], service: { Spec: { Name: 'db', ...spec } } }))
+    const lines = await missing(
+      builtIn('04-secrets'),
+      stateOf({ tasks: ['m1'], service: { Spec: { Name: 'db', ...spec } } }),
+    )
     t.deepEqual(lines.slice(-2), ['a task of db does not find the password in that file', `db still has it in ${path}`])
     t.false(lines.join().includes(password))
   }

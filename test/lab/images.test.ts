@@ -142,7 +142,10 @@ test('a new host does not bring back a version that a build on a manager has rep
 
 test('a name that is neither a file nor an image is reported as both', async (t) => {
   const engine = { get: () => Promise.reject(new Error('Cannot connect')) }
-  await t.throwsAsync(imagesToCopy(['mine.tr'], async () => engine as never), {
-    message: /^cannot load image mine\.tr: no such file, and .*: Cannot connect\n/,
-  })
+  await t.throwsAsync(
+    imagesToCopy(['mine.tr'], async () => engine as never),
+    {
+      message: /^cannot load image mine\.tr: no such file, and .*: Cannot connect\n/,
+    },
+  )
 })

@@ -50,12 +50,14 @@ export async function runSetup({ setup, file }: Exercise, plan: Pick<LabPlan, 'n
   closeSync(out)
   const [status, signal] = (await once(child, 'exit')) as [number | null, string | null]
   if (status === 0) return
-  const lines = readFileSync(log, 'utf8').split('\n').filter((line) => line.trim() !== '')
+  const lines = readFileSync(log, 'utf8')
+    .split('\n')
+    .filter((line) => line.trim() !== '')
   const shown = lines.slice(-SETUP_LINES_SHOWN).map((line) => `\n  ${printable(line, LINE_LENGTH_MAX)}`)
   throw unavailable(
-      'setupFailed',
-      `${file}: setup: ended with ${signal ?? `status ${status}`}${shown.join('')}\nIts output is in ${log}. Correct the cause, and start the exercise again`,
-    )
+    'setupFailed',
+    `${file}: setup: ended with ${signal ?? `status ${status}`}${shown.join('')}\nIts output is in ${log}. Correct the cause, and start the exercise again`,
+  )
 }
 
 /** Creates the exercise's lab, in place of any other of that name. Returns the name of its context. */

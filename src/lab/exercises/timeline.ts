@@ -63,7 +63,12 @@ function eventsOf({ swarm, powerChanges }: Context): TimelineEvent[] {
 }
 
 /** How many of the steps have happened in their order between two times, in the best attempt. */
-function countDone(steps: readonly Step[], events: readonly TimelineEvent[], afterMs: number, beforeMs: number): number {
+function countDone(
+  steps: readonly Step[],
+  events: readonly TimelineEvent[],
+  afterMs: number,
+  beforeMs: number,
+): number {
   const [step, ...rest] = steps
   if (!step) return 0
   const { until } = step
