@@ -67,6 +67,7 @@ const NOT_PURE = [
   'engine/mounts/volume-symlinks',
   'integration/operations/generator',
   'lab/demo',
+  'lab/exercises',
   'lab/snapshots',
   'overlay/encryption/wireguard-device',
   'runner/import-graph',
