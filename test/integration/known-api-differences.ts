@@ -166,6 +166,12 @@ const EXPLAINED: readonly Explanation[] = [
     why: "Shoal's own field, for the dashboard",
   },
   {
+    operation: /^GET \/nodes\/\{id\} 200$/,
+    pointer: /^\/Certificate$/,
+    message: UNKNOWN,
+    why: "Shoal's own field, for `node inspect`",
+  },
+  {
     operation: /^GET \/info 200$/,
     pointer: /^\/Swarm\/Warnings$/,
     message: UNKNOWN,
