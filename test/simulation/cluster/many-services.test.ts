@@ -1,6 +1,8 @@
 // No manager reads all services or tasks for a change of one service.
 import test from 'ava'
 import { EndpointSpec, NetworkSpec, PortConfig, ServiceMode } from '#proto'
+import { StatusMonitor } from '../../../src/manager/problems/monitor.js'
+import { ServiceCache } from '../../../src/manager/problems/service-cache.js'
 import { State } from '../../../src/manager/store/state.js'
 import { annotations, create, createService, removeService, type ServiceOptions, updateService } from './commands.js'
 import { runScript, ScriptedCluster } from './scripted-cluster.js'
@@ -24,13 +26,31 @@ const LOOKUPS = ['list', 'iterate', 'iterateServicesOfStack', 'servicesUsingNetw
 async function countReads(work: () => Promise<void>): Promise<number> {
   let count = 0
   using restore = new DisposableStack()
+  const uncounted = <T>(run: () => T): T => {
+    const before = count
+    const result = run()
+    count = before
+    return result
+  }
+  const [{ current }, { refresh }] = [StatusMonitor.prototype, ServiceCache.prototype]
+  restore.defer(() => {
+    StatusMonitor.prototype.current = current
+    ServiceCache.prototype.refresh = refresh
+  })
+  StatusMonitor.prototype.current = function () {
+    return uncounted(() => current.call(this))
+  }
+  ServiceCache.prototype.refresh = function* (...args) {
+    const steps = refresh.apply(this, args)
+    while (!uncounted(() => steps.next()).done) yield
+  }
   for (const name of LOOKUPS) {
     const original = State.prototype[name] as (key: string) => readonly unknown[] | IteratorObject<unknown>
     restore.defer(() => void Reflect.set(State.prototype, name, original))
     Reflect.set(State.prototype, name, function (this: State, key: string): unknown {
       const found = original.call(this, key)
       const isOtherTable = (name === 'list' || name === 'iterate') && key !== 'service' && key !== 'task'
-      if (isOtherTable || new Error('trace').stack!.includes('problems/monitor')) return found
+      if (isOtherTable) return found
       if ('next' in found)
         return found.map((object) => {
           count++
