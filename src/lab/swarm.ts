@@ -174,11 +174,11 @@ async function joinAll(lab: Lab, manager: LabHost, hosts: readonly LabHost[], pr
   }
   // Shoal's leader adds a manager as a learner, which the quorum does not count. In dockerd it votes at once.
   const hasLearners = lab.plan.hosts.every((h) => engineVersion(h.engine ?? lab.record.engine.path) !== '')
-  const inTurn = hosts.filter((h) => h.role === 'manager' && !hasLearners)
-  const joinInTurn = async (): Promise<void> => {
-    for (const host of inTurn) await join(host)
+  const sequential = hosts.filter((h) => h.role === 'manager' && !hasLearners)
+  const joinSequentially = async (): Promise<void> => {
+    for (const host of sequential) await join(host)
   }
-  await settleAll([joinInTurn(), ...hosts.filter((h) => !inTurn.includes(h)).map(join)])
+  await settleAll([joinSequentially(), ...hosts.filter((h) => !sequential.includes(h)).map(join)])
 }
 
 async function waitForNodes(lab: Lab, manager: LabHost, ids: readonly string[]): Promise<void> {

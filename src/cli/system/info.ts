@@ -111,7 +111,7 @@ export const INFO = `Server:
  Default Address Pools:{{range .DefaultAddressPools}}
    Base: {{.Base}}, Size: {{.Size}}{{end}}{{end}}`
 
-/** 0 without the WireGuard data path, and on a worker, which is not told the cluster's settings. */
+/** 0 without the WireGuard data path, and on a worker, which does not receive the cluster's settings. */
 function wireGuardPortOf({ Swarm }: { readonly Swarm?: unknown }): number {
   const { DataPath, Cluster } = (Swarm ?? {}) as { DataPath?: string; Cluster?: { DataPathPort: number } }
   return DataPath === 'wireguard' && Cluster ? wireGuardPort(Cluster.DataPathPort) : 0
