@@ -30,8 +30,10 @@ checks:
   - goal: The link between the sites has at most 1mbit, and m3 is still an active manager
     links:
       - { between: [a, b], rate: 1mbit }
+    hosts:
+      m3: up
     nodes:
-      m3: { role: manager, availability: active }
+      m3: { role: manager, availability: active, state: any }
   - goal: There is a config named large, of 400 kB
     configs:
       large: { min-size: 400000 }

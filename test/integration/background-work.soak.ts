@@ -34,7 +34,7 @@ const SLOW_MS = 300
 const SAMPLE_MS = 50
 
 const log = (line: string): void => console.log(`${new Date().toISOString().slice(11, 19)} ${line}`)
-const { NAME = 'background', NET = '10.105.1' } = process.env
+const { NAME = 'bgwork', NET = '10.105.1' } = process.env
 // Each host has a disk with a journal, as servers do.
 const l = await lab(NAME, NET, 3, 0, [], values.engine, 12 * 2 ** 30)
 const leader = l.host('m1')

@@ -66,7 +66,7 @@ COPY $TARGETARCH /arch
   })
   const name = `${l.plan.registry}/multi:1`
   const text = await built(t, c, '--platform', 'linux/amd64,linux/arm64', '--push', '-t', name)
-  t.is([...text.matchAll(/\] RUN cat \/proc/g)].length, 1, text)
+  t.is(ranSteps(text).filter((step) => step.endsWith('tool 2/2')).length, 1, text)
   const { Descriptor, Platforms } = await describe(name)
   t.is(Descriptor.mediaType, 'application/vnd.oci.image.index.v1+json')
   t.deepEqual(Platforms, [

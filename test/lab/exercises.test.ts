@@ -244,6 +244,19 @@ test('the constraints have to exclude the slow site, and a pending task is repor
   t.deepEqual(await found(state), ['web is still being updated, and has a pending task: see "shoal service ps web"'])
 })
 
+test('a manager that misses heartbeats on the slow link still counts, but not one that is off', async (t) => {
+  const { checks, ...exercise } = builtIn('10-slow-link')
+  const found = async (state: LabState): Promise<string[]> =>
+    (await missing({ ...exercise, checks: checks.slice(0, 1) }, state)).filter((line) => !line.includes('rate'))
+  const state = stateOf({ hosts: MANAGERS })
+  Object.assign((state.swarm as SwarmState).nodes[2]!, { ManagerStatus: { Reachability: 'unreachable' } })
+  t.deepEqual(await found(state), [])
+  t.deepEqual(await missing(read(withCheck('nodes: { m3: { role: manager } }')), state), [
+    'the manager m3 is unreachable',
+  ])
+  t.regex((await found(stateOf({ hosts: { ...MANAGERS, m3: 'off' } }))).join(), /^m3 is off/)
+})
+
 test('the password may be nowhere in the specification, and the check does not print it', async (t) => {
   const password = 'k7-Tq2-x9'
   const places = {

@@ -94,7 +94,10 @@ export const nodeInState =
   }
 
 export const NODE_RULES: RuleReaders<NodeJson> = {
-  state: (value) => nodeInState(oneOf(value, ['ready', 'down'])),
+  state(value) {
+    const wanted = oneOf(value, ['ready', 'down', 'any'])
+    return wanted === 'any' ? () => false : nodeInState(wanted)
+  },
   role(value) {
     const role = oneOf(value, ['manager', 'worker'])
     return ({ Spec, ManagerStatus }, name, context) =>

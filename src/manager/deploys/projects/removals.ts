@@ -101,6 +101,17 @@ function volumeMounts(specs: Specs): Map<string, { labels: Labels; target: strin
   return mounts
 }
 
+/** The host's path that was imported into a volume, if a service other than a job has the volume in its place. */
+const importedPath = (mounts: readonly { labels: Labels; spec: ServiceSpec }[]): string | undefined =>
+  mounts.find(({ spec }) => !runsOnce(spec))?.labels[HOST_PATH_LABEL]?.replace(/\/$/, '')
+
+/** The name of the volume that the services have in place of a path of the host. */
+const volumeInPlaceOf = (path: string, specs: Specs): string | undefined =>
+  [...volumeMounts(specs)].find(([, mounts]) => {
+    const imported = importedPath(mounts)
+    return imported !== undefined && isWithin(path, imported)
+  })?.[0]
+
 /** The mounts whose labels count, by volume. */
 function protectingMounts(specs: Specs): Map<string, { labels: Labels; group: string }[]> {
   const all = [...volumeMounts(specs)].flatMap(([name, mounts]) =>
@@ -175,7 +186,7 @@ function volumeRemovals({ before, after }: StackChange, recorded: readonly Proje
     )
   return [
     ...[...volumeMounts(before)].flatMap(([name, mounts]) => {
-      const imported = mounts.find(({ spec }) => !runsOnce(spec))?.labels[HOST_PATH_LABEL]?.replace(/\/$/, '')
+      const imported = importedPath(mounts)
       if (
         imported &&
         (next.get(name) ?? []).every((use) => runsOnce(use.spec)) &&
@@ -230,6 +241,15 @@ function hostPathRemovals(
     const users = next.filter((other) => overlap(path, other.path))
     const [host] = hosts
     if (users.some((other) => !host || !other.host || hosts.some((had) => isSame(had, other.host!)))) return []
+    const volume = volumeInPlaceOf(path, after)
+    // An import that has failed without a rollback leaves the path to services that no longer run.
+    if (volume && volume === volumeInPlaceOf(path, before)) return []
+    if (volume)
+      return removal(
+        'data',
+        path,
+        `the mount of ${path}: the services get volume ${volume} again, without what they have written since the import ended. That stays on ${shown(host) ?? 'its node'}`,
+      )
     const remedy = users[0]
       ? `the constraints move its services to ${shown(users[0].host)}`
       : 'to keep using it, mount it by its absolute path'

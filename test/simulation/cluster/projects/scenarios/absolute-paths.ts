@@ -85,7 +85,7 @@ scenario(
     await fail()
     shop.write('web', '/data/host')
     shop.define(CHAIN)
-    await shop.deploy({ output: converged })
+    await shop.deploy({ output: new RegExp(`^(?!.*Remove the).*${converged.source}`, 's') })
   },
 )
 
@@ -140,7 +140,7 @@ scenario(
     const first = await shop.deploy({ jobs })
     await shop.run('protect --import none')
     await shop.deploy({ jobs, output: IMPORT_ENDS })
-    await shop.run(ROLLBACK, { revision: first })
+    await shop.run(ROLLBACK, { revision: first, output: /the services get volume shop_\S+ again, without what/ })
     const web = shop.task('web')
     await shop.run('compose restart', { jobs, output: RESTARTED })
     t.false(web.isRunning)
