@@ -11,6 +11,7 @@ import { Lab } from './lab.js'
 import type { LabHost } from './plan.js'
 import { simulatedStatus } from './simulated.js'
 import { listSnapshots } from './snapshots.js'
+import { lockedHosts } from './swarm.js'
 import { impairmentTexts, listenText } from './values.js'
 
 const QUERY = { timeoutMs: 3000 }
@@ -58,12 +59,14 @@ export const effectText = ({ impairment }: Pick<Fault, 'impairment'>): string =>
 export const endpointsText = ({ from, to, oneWay }: Pick<Fault, 'from' | 'to' | 'oneWay'>): string =>
   `${from.join(',')} ${oneWay ? '->' : '<->'} ${to.join(',')}`
 
-/** The faults in force. Those with an ID are of the network. */
-function faultLines(lab: Lab): string[] {
+/** The faults in force. Those with an ID are of the network. `raft` has each host's status, which a locked one lacks. */
+async function faultLines(lab: Lab, raft: readonly (object | null)[]): Promise<string[]> {
+  const withoutStatus = lab.plan.hosts.filter((_, i) => !raft[i])
   const rows = [
     ...lab.record.faults.map((f) => [String(f.id), endpointsText(f), effectText(f)]),
     ...lab.plan.hosts.filter((h) => lab.isFrozen(h)).map((h) => ['-', h.name, 'frozen']),
     ...lab.plan.hosts.filter((h) => !lab.isUp(h) && lab.isPoweredOn(h)).map((h) => ['-', h.name, 'daemon stopped']),
+    ...(await lockedHosts(lab, withoutStatus, QUERY)).map((h) => ['-', h.name, 'locked']),
   ]
   return rows.length > 0 ? ['', ...table([['FAULT', 'HOSTS', 'EFFECT'], ...rows])] : []
 }
@@ -95,7 +98,7 @@ export async function listLines(lab: Lab): Promise<string[]> {
   return [
     ...table(rows),
     ...simulatedLines(lab),
-    ...faultLines(lab),
+    ...(await faultLines(lab, raft)),
     ...(ports.length > 0 ? ['', ...table([['PUBLISHED', 'TARGET'], ...ports])] : []),
     ...(snapshots.length > 0 ? ['', 'SNAPSHOT', ...snapshots] : []),
   ]
@@ -140,5 +143,5 @@ export async function raftLines(lab: Lab): Promise<string[]> {
     const leader = hosts.find((h) => hostOf(status?.LeaderAddr ?? '') === h.address)?.name
     return [{ ...status, Hostname: host.name, State: stateOf(lab, host), Leader: leader }]
   })
-  return [...table(raftTable(rows, ['LAST', 'APPLIED'])), ...faultLines(lab)]
+  return [...table(raftTable(rows, ['LAST', 'APPLIED'])), ...(await faultLines(lab, raft))]
 }

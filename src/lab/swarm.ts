@@ -28,8 +28,8 @@ interface SwarmInfo {
   readonly DataPath?: string
 }
 
-const swarmInfo = async (host: LabHost): Promise<SwarmInfo> =>
-  (await call<{ Swarm: SwarmInfo }>(host.socket, 'GET', '/info', QUERY)).Swarm
+const swarmInfo = async (host: LabHost, query = QUERY): Promise<SwarmInfo> =>
+  (await call<{ Swarm: SwarmInfo }>(host.socket, 'GET', '/info', query)).Swarm
 
 const listNodes = (manager: LabHost): Promise<NodeJson[]> => call<NodeJson[]>(manager.socket, 'GET', '/nodes', QUERY)
 
@@ -195,8 +195,10 @@ async function waitForNodes(lab: Lab, manager: LabHost, ids: readonly string[]):
 }
 
 /** Returns the hosts whose manager waits for the unlock key. */
-export async function lockedHosts(lab: Lab, hosts: readonly LabHost[]): Promise<LabHost[]> {
-  const infos = await Promise.all(hosts.map((h) => (lab.isResponsive(h) ? swarmInfo(h).catch(() => null) : null)))
+export async function lockedHosts(lab: Lab, hosts: readonly LabHost[], query = QUERY): Promise<LabHost[]> {
+  const infos = await Promise.all(
+    hosts.map((h) => (lab.isResponsive(h) ? swarmInfo(h, query).catch(() => null) : null)),
+  )
   return hosts.filter((_, i) => infos[i]?.LocalNodeState === 'locked')
 }
 
