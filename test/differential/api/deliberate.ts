@@ -104,6 +104,11 @@ export const DELIBERATE_ANSWERS: readonly DeliberateDifference[] = [
     }),
   },
   {
+    docker: "`node inspect` has only the issuer of the node's certificate",
+    shoal: 'it also has `Certificate`',
+    explainsLine: lines(/node/, { shoal: /^Certificate\.\w+=/ }),
+  },
+  {
     docker: '`"Monitor": 0` means the default period',
     shoal: 'it means none',
     explainsLine: lines(/service/, { docker: /Monitor=5000000000$/, shoal: /Monitor=0$/, after: /Monitor=0/ }),
