@@ -41,6 +41,7 @@ import {
 import { NetworkStore } from './swarm/network-store.js'
 import type { VxlanConfig } from './swarm/overlay-sandbox.js'
 import { segmentOf, segmentsOf } from './swarm/segments.js'
+import { addSubnetRoutes, subnetRoutes } from './swarm/subnet-routes.js'
 import { throughTunnel } from './swarm/underlay.js'
 
 /** How long a network that was only asked for is kept for its first container, in ms. */
@@ -453,9 +454,19 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     if (!e.sandbox || this.#provisioner.isResized(e)) await this.#provisioner.ensure(e)
     const between = async (): Promise<void> => {
       if (e.record.ingress) await this.#syncPorts(e.state, change)
+      if (!only) await this.#syncSubnetRoutes(e)
       await this.#sandboxes!.networkChanged(e.state.network.id, change)
     }
     await this.#syncForwarding(e, between, only)
+  }
+
+  /** Gives containers their routes to the network's other subnets; by default all that are attached. */
+  async #syncSubnetRoutes(e: Entry, only?: LocalContainer): Promise<void> {
+    if (!e.sandbox?.layout.routesSubnets) return
+    const { segments } = e.sandbox.layout
+    for (const { attachment, netns } of only ? [only] : this.#sandboxes!.containersOf(e.record.id))
+      if (e.locals.has(attachment.record.endpointId))
+        await addSubnetRoutes(this.ctx.native, netns, subnetRoutes(segments, attachment.record))
   }
 
   /** Updates the ports that the change touches, or all of them if the mesh has missed an earlier change. */
@@ -664,6 +675,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
           checkIpv6Mtu(n.name, e.sandbox.layout.packetMtu, this.#membership.encapsulationOf(e.state.network))
         await e.sandbox.attach(segment, a, netns)
         if (n.ingress) await addReturnPath(this.ctx, a, segment, netns)
+        await this.#syncSubnetRoutes(e, { attachment: a, netns })
       } catch (error) {
         e.locals.delete(a.record.endpointId)
         throw error

@@ -12,6 +12,7 @@ import type { Entry } from './swarm/network-entry.js'
 import { isEncrypted, isNodeLocal } from './swarm/network-state.js'
 import { OverlaySandbox } from './swarm/overlay-sandbox.js'
 import { type Segment, segmentsOf } from './swarm/segments.js'
+import { hasSubnetRoutes } from './swarm/subnet-routes.js'
 import { sameVxlanConfig, underlayMtu, vxlanConfigOf } from './swarm/underlay.js'
 
 export interface SandboxProvisionerModules {
@@ -78,12 +79,14 @@ export class SandboxProvisioner {
     const isSame = made && sameVxlanConfig(made.wire, wire) && made.packetMtu === packetMtu && made.bridgeMac === mac
     if (!e.sandbox || !isSame || this.isResized(e)) {
       const fresh = hasIncompleteDevices || (e.wire !== null && !sameVxlanConfig(e.wire, wire))
+      const segments = segmentsOf(e.state.network)
       const sandbox = new OverlaySandbox(this.ctx, this.path(id), name, {
-        segments: segmentsOf(e.state.network),
+        segments,
         wire,
         packetMtu,
         bridgeMac: mac,
         forwards: ingress,
+        routesSubnets: hasSubnetRoutes(e.record, segments),
         ipv6: e.record.ipam.pools.some((p) => isV6(p.subnet)),
       })
       await sandbox.ensure(fresh)
@@ -95,9 +98,9 @@ export class SandboxProvisioner {
     if (ingress) await mesh.updateNodes(e.sandbox, membership.members, nodeId, this.gateways)
   }
 
-  /** Whether the ingress network has subnets that its sandbox does not route yet. */
+  /** Whether the network's sandbox routes, and does not have the current subnets yet. */
   isResized({ record, sandbox, state }: Entry): boolean {
-    if (!record.ingress || !sandbox) return false
+    if (!sandbox || !(record.ingress || sandbox.layout.routesSubnets)) return false
     const subnets = (segments: readonly Segment[]): string => segments.map((s) => s.subnet).join()
     return subnets(sandbox.layout.segments) !== subnets(segmentsOf(state.network))
   }

@@ -1,6 +1,6 @@
 // The problems that `shoal service trace` finds in a node's answers.
 import test from 'ava'
-import { IPAMConfig, IPAMOptions, Network, NetworkAttachment, Service, ServiceSpec, Task } from '#proto'
+import { Network, NetworkAttachment, Service, ServiceSpec, Task } from '#proto'
 import { pathProblems } from '../../src/api/trace/result.js'
 import type { NetworkTraceJson } from '../../src/common/api/service-trace.js'
 
@@ -42,23 +42,4 @@ test('a virtual IP that does not lead to the tasks is a problem', (t) => {
     `virtual IP ${VIP} lacks web.1`,
     `no reply through virtual IP ${VIP}`,
   ])
-})
-
-test('a task that does not answer in another subnet has a remedy of its own', (t) => {
-  const configs = ['10.0.1.0/24', '10.0.2.0/24'].map((subnet) => IPAMConfig.create({ subnet }))
-  const plan = {
-    network: Network.create({ ipam: IPAMOptions.create({ configs }), vnis: [1, 2] }),
-    virtualIp: '',
-    tasks,
-  }
-  const remedyFrom = (Address: string): string =>
-    pathProblems(service, plan, {
-      ...{ Name: 'front', Ingress: false, Encrypted: false, VNIs: [1, 2], DNS: [], VirtualIP: null },
-      From: { Node: 'm1', Address },
-      Tasks: [
-        { ID: '', Name: 'web.1', State: 'running', Address: TASK, Node: 'w1', VNI: 1, VTEP: '', Probe: 'failed' },
-      ],
-    })[0]!.Remedy
-  t.regex(remedyFrom(OTHER), /network doctor/)
-  t.regex(remedyFrom('10.0.2.3'), /single subnet/)
 })

@@ -1,5 +1,5 @@
 // The cluster's networks across hosts, in real namespaces; the test is the manager.
-import test from 'ava'
+import test, { type ExecutionContext } from 'ava'
 import { ClusterMember, EndpointMode, Network, NetworkSpec, type NetworkUpdate } from '#proto'
 import { programPath } from '../../src/overlay/find-program.js'
 import { loadNetNative, nativeProgram } from '../../src/overlay/native.js'
@@ -32,6 +32,35 @@ const count = (answers: readonly string[]): Record<string, number> => {
   const out: Record<string, number> = {}
   for (const a of answers) out[a.split(' ')[0]!] = (out[a.split(' ')[0]!] ?? 0) + 1
   return out
+}
+
+/** Containers in two subnets of an internal network reach each other, on one host and across hosts. */
+async function checkSubnets(t: ExecutionContext, lab: Lab, [a, b]: readonly [Host, Host, ...Host[]]): Promise<void> {
+  const id = 'ov2aaaaaaaaaaaaaaaaaaaaaa'
+  const subnets = { subnet: '10.0.2.0/29', more: ['10.0.3.0/29'] }
+  const net = overlayNetwork({ id, name: 'ov2', ...subnets, vni: 4100, internal: true })
+  const endpoints = [
+    endpoint('first', a, '10.0.2.2'),
+    endpoint('near', a, '10.0.3.2', { serviceId: 'db' }),
+    endpoint('far', b, '10.0.3.3', { serviceId: 'db' }),
+  ]
+  for (const h of [a, b])
+    await h.service.applyNetworkUpdate(fullUpdate(net, 1, { endpoints, services: [service('db', '10.0.2.3')] }))
+  const first = await a.container('first', id, { address: '10.0.2.2' })
+  const near = await a.container('near', id, { address: '10.0.3.2' })
+  const far = await b.container('far', id, { address: '10.0.3.3' })
+  await Promise.all([lab.serve(near.netns, 'near', 80), lab.serve(far.netns, 'far', 80)])
+  const { answers, error } = await lab.get(first.netns, '10.0.2.3', 80, 40)
+  t.deepEqual([error, ...new Set(answers.sort())], [null, 'far 10.0.2.2', 'near 10.0.2.2'])
+
+  const causes = async (h: Host, repair = false): Promise<string> =>
+    (await h.service.examine([id], repair)).map((problem) => problem.cause).join('; ')
+  t.is(await causes(a), '')
+  await loadNetNative().netLink(far.netns, [{ op: 'routeDel', to: '10.0.2.0/29' }])
+  const [here, there] = await Promise.all([causes(a), causes(b)])
+  t.regex(here, /^overlay packets get there and back, but .* another subnet$/)
+  t.is(there, 'container far has no route to 10.0.2.0/29')
+  t.is(await causes(b, true), '')
 }
 
 run('on an overlay network containers of three hosts reach each other, their services, and the outside', async (t) => {
@@ -98,6 +127,8 @@ run('on an overlay network containers of three hosts reach each other, their ser
   await lab.serve(lab.outside, 'out', 99)
   t.deepEqual(await lab.get(client.netns, '10.88.0.100', 99), { answers: ['out 10.88.0.11'], error: null })
   t.like(await t.throwsAsync(hosts[0].service.applyNetworkUpdate(change(OVERLAY, 3))), { code: 'versionGap' })
+
+  await checkSubnets(t, lab, hosts)
 
   for (const h of hosts) {
     await h.service.clusterLeft()

@@ -20,7 +20,6 @@ export interface Probed {
 }
 
 const DOCTOR = 'see shoal network doctor'
-const ONE_SUBNET = 'containers have no route to the other subnets of a network: use one with a single subnet'
 /** How many names a problem lists. */
 const NAMES_MAX = 5
 
@@ -122,14 +121,8 @@ export function pathProblems(service: Service, plan: NetworkPlan, trace: Network
   const { VirtualIP: virtual } = trace
   if (virtual) compare(`virtual IP ${virtual.Address}`, virtual.Backends ?? [])
   const failed = running.filter((task) => task.Probe === 'failed')
-  const vni = segmentOf(segmentsOf(plan.network), from ?? '')?.vni
-  for (const [node, tasks] of Map.groupBy(failed, (task) => task.Node)) {
-    const isInOtherSubnet = vni !== undefined && tasks.some((task) => task.VNI !== vni)
-    found.push([
-      `no reply from ${listed(tasks.map((task) => task.Name))} on ${node}`,
-      isInOtherSubnet ? ONE_SUBNET : DOCTOR,
-    ])
-  }
+  for (const [node, tasks] of Map.groupBy(failed, (task) => task.Node))
+    found.push([`no reply from ${listed(tasks.map((task) => task.Name))} on ${node}`, DOCTOR])
   // The probe of the virtual IP goes to one of the tasks, so it adds nothing if a task has failed.
   if (virtual?.Probe === 'failed' && running.length > 0 && failed.length === 0)
     found.push([`no reply through virtual IP ${virtual.Address}`, DOCTOR])

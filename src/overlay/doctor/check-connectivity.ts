@@ -5,11 +5,14 @@ import type { NetworkProblem } from '../contract.js'
 import { mappedAddress } from '../ingress/host-route.js'
 import { overheadOf } from '../mtu.js'
 import type { DataPathProbes } from '../probes/data-path-probes.js'
+import { ownAddresses } from '../swarm/network-entry.js'
 import { addressesOf } from '../swarm/network-state.js'
+import { segmentFinder } from '../swarm/segments.js'
+import { hasSubnetRoutes } from '../swarm/subnet-routes.js'
 import type { ExpectedNetwork } from './expected-state.js'
 import { largestPacket } from './largest-packet.js'
 import { ping } from './probe.js'
-import { problem } from './problem.js'
+import { problem, REPAIR_HINT } from './problem.js'
 import { probeTcp } from './tcp-probe.js'
 import { unreachableCause } from './unreachable-cause.js'
 
@@ -75,15 +78,28 @@ async function checkPath(
   networks: readonly ExpectedNetwork[],
   peer: ClusterMember,
 ): Promise<NetworkProblem[]> {
-  const found = await Promise.all(networks.map(async (n) => ({ n, bytes: await probePathMtu(ctx, n, peer) })))
+  const found = await Promise.all(networks.map(async (n) => ({ n, ...(await probePath(ctx, n, peer)) })))
   const unreachable = found.filter((f) => f.bytes === 0).map((f) => f.n)
   if (unreachable.length > 0) {
     const network = unreachable.length < networks.length ? unreachable.map((n) => n.record.name).join(', ') : ''
     const { cause, remedy } = await diagnoseUnreachable(unreachable, peer)
     return [problem({ kind: 'unreachable', network, peer: peer.hostname, peerId: peer.nodeId, cause, remedy })]
   }
-  return found.flatMap(({ n, bytes }) => (bytes === null || bytes >= n.packetMtu ? [] : mtuProblem(n, peer, bytes)))
+  return found.flatMap(({ n, bytes, isUnrouted }) => [
+    ...(bytes === null || bytes >= n.packetMtu ? [] : [mtuProblem(n, peer, bytes)]),
+    ...(isUnrouted ? [routingProblem(n, peer)] : []),
+  ])
 }
+
+const routingProblem = (n: ExpectedNetwork, peer: ClusterMember): NetworkProblem =>
+  problem({
+    kind: 'unreachable',
+    network: n.record.name,
+    peer: peer.hostname,
+    peerId: peer.nodeId,
+    cause: 'overlay packets get there and back, but its containers do not answer those of another subnet',
+    remedy: `upgrade ${peer.hostname} if it runs Shoal 0.8.0 or earlier; otherwise ${REPAIR_HINT}`,
+  })
 
 /** `bytes`: the largest packet of containers that passes. */
 function mtuProblem(n: ExpectedNetwork, peer: ClusterMember, bytes: number): NetworkProblem {
@@ -99,13 +115,33 @@ function mtuProblem(n: ExpectedNetwork, peer: ClusterMember, bytes: number): Net
   })
 }
 
-/** The largest packet that gets to the node and back; 0 if none does; null if there is nothing to ask. */
-async function probePathMtu(ctx: Context, n: ExpectedNetwork, peer: ClusterMember): Promise<number | null> {
-  const routes = routesTo(ctx, n, peer)
-  if (routes.length === 0) return null
+interface PathResult {
+  /** The largest packet that gets to the node and back; 0 if none does; null if it was not measured. */
+  readonly bytes: number | null
+  /** Whether the node is reached, but none of its containers from another subnet. */
+  readonly isUnrouted?: boolean
+}
+
+async function probePath(ctx: Context, n: ExpectedNetwork, peer: ClusterMember): Promise<PathResult> {
+  const { direct, routed = [] } = hasSubnetRoutes(n.record, n.segments)
+    ? routesBySubnet(n, peer)
+    : { direct: routesTo(ctx, n, peer) }
+  if (direct.length + routed.length === 0) return { bytes: null }
+  const [inSubnet, acrossSubnets] = await Promise.all([firstAnswering(ctx, direct), firstAnswering(ctx, routed)])
+  const route = inSubnet ?? acrossSubnets
+  if (route) return { bytes: await probePathMtu(ctx, n, route), isUnrouted: routed.length > 0 && !acrossSubnets }
+  // If the two nodes have no containers in a common subnet, only the probe network shows whether the path works.
+  const probe = direct.length === 0 && ctx.probes.routeTo(peer, usesEncryption(n))
+  return probe && (await firstAnswering(ctx, [probe])) ? { bytes: null, isUnrouted: true } : { bytes: 0 }
+}
+
+async function firstAnswering(ctx: Context, routes: readonly Route[]): Promise<Route | undefined> {
   const reached = await Promise.all(routes.map((route) => ping(ctx, { ...route, bytes: SMALL_BYTES })))
-  const route = routes[reached.indexOf(true)]
-  if (!route) return 0
+  return routes[reached.indexOf(true)]
+}
+
+/** The largest packet that gets there and back, on a route that small ones pass. */
+async function probePathMtu(ctx: Context, n: ExpectedNetwork, route: Route): Promise<number> {
   const passes = (bytes: number): Promise<boolean> => ping(ctx, { ...route, bytes })
   if (await passes(n.packetMtu)) return n.packetMtu
   return largestPacket({ passing: SMALL_BYTES, failing: n.packetMtu }, passes)
@@ -113,16 +149,37 @@ async function probePathMtu(ctx: Context, n: ExpectedNetwork, peer: ClusterMembe
 
 /** To the node's containers, or else to its address in the probe network. */
 function routesTo(ctx: Context, n: ExpectedNetwork, peer: ClusterMember): Route[] {
-  const there = Object.values(n.state.endpoints).filter((e) => e.nodeId === peer.nodeId && e.ready)
+  const there = addressesOn(n, peer)
   const source = sourceOf(n)
   if (source && there.length > 0) {
-    const addresses = there.slice(0, TARGETS).map((e) => addressesOf(e)[0]!)
+    const addresses = there.slice(0, TARGETS)
     return (n.record.ingress ? addresses.map(mappedAddress) : addresses).map((to) => ({ ...source, to }))
   }
   // A node has a probe network only for the transports of its own networks. All nodes have the ingress network.
   const route = n.record.ingress ? ctx.probes.routeTo(peer, usesEncryption(n)) : null
   return route ? [route] : []
 }
+
+/** To the node's containers, from local ones in the same subnet (`direct`) and in another (`routed`). */
+function routesBySubnet(n: ExpectedNetwork, peer: ClusterMember): { direct: Route[]; routed: Route[] } {
+  const segmentOf = segmentFinder(n.segments)
+  const all = n.containers.map(({ netns, attachment }) => ({ netns, from: ownAddresses(attachment)[0]! }))
+  const sources = [...Map.groupBy(all, ({ from }) => segmentOf(from))]
+  const routes = (isDirect: boolean): Route[] =>
+    addressesOn(n, peer)
+      .flatMap((to) => {
+        const source = sources.find(([segment]) => (segment === segmentOf(to)) === isDirect)?.[1][0]
+        return source ? { ...source, to } : []
+      })
+      .slice(0, TARGETS)
+  return { direct: routes(true), routed: routes(false) }
+}
+
+/** An address of each ready endpoint on the node. */
+const addressesOn = (n: ExpectedNetwork, peer: ClusterMember): string[] =>
+  Object.values(n.state.endpoints)
+    .filter((e) => e.nodeId === peer.nodeId && e.ready)
+    .map((e) => addressesOf(e)[0]!)
 
 function sourceOf(n: ExpectedNetwork): Omit<Route, 'to'> | null {
   if (n.record.ingress) return { netns: null }

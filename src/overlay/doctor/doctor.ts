@@ -5,6 +5,7 @@ import { checkDevices, checkUnderlay } from './check-devices.js'
 import { checkForwarding } from './check-forwarding.js'
 import { checkPublishedPorts, type MeshView } from './check-published-ports.js'
 import { checkServiceDiscovery } from './check-service-discovery.js'
+import { checkSubnetRoutes } from './check-subnet-routes.js'
 import type { ExpectedNetwork } from './expected-state.js'
 
 /** What the checks need of networking. */
@@ -45,6 +46,7 @@ export class Doctor {
       checkUnderlay(ctx, networks),
       checkConnectivity({ native: ctx.native, clock: ctx.clock, probes: this.deps.probes }, networks),
       ...networks.map((n) => checkDevices(ctx, n)),
+      ...networks.map((n) => checkSubnetRoutes(ctx, n)),
       ...networks.map((n) => checkForwarding(n)),
       ...networks.filter((n) => !n.record.ingress && !n.record.isGateway).map((n) => checkServiceDiscovery(ctx, n)),
       ...networks.filter((n) => n.record.ingress).map((n) => checkPublishedPorts(ctx, n, this.deps.mesh())),

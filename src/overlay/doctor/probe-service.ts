@@ -71,12 +71,16 @@ async function answering(targets: readonly string[], reaches: (to: string) => Pr
 
 /** Follows the kernel's entries from each address to its VTEP. On the ingress network a route names the next hop. */
 async function readVteps(network: ExpectedNetwork, addresses: readonly string[]): Promise<Record<string, string>> {
-  const entries = new Map((await network.present()).values().map((e) => [`${e.kind} ${e.key}`, e.value]))
+  const present = [...(await network.present()).values()]
+  const entries = new Map(present.map((e) => [`${e.kind} ${e.key}`, e]))
+  // Without IPv4, endpoints of two subnets can have the same MAC address.
+  const vteps = new Map(present.filter((e) => e.kind === 'fdb').map((e) => [`${e.dev} ${e.key}`, e.value]))
   const local = new Set(network.containers.flatMap((c) => ownAddresses(c.attachment)))
   const vtepOf = (address: string): string => {
     if (local.has(address)) return 'local'
-    const nextHop = entries.get(`route ${address}`) ?? address
-    return entries.get(`fdb ${entries.get(`neigh ${nextHop}`)}`) ?? ''
+    const nextHop = entries.get(`route ${address}`)?.value ?? address
+    const neighbour = entries.get(`neigh ${nextHop}`)
+    return (neighbour && vteps.get(`${neighbour.dev.replace('br', 'vxlan')} ${neighbour.value}`)) ?? ''
   }
   return Object.fromEntries(addresses.map((address) => [address, vtepOf(address)]))
 }

@@ -2,13 +2,14 @@ import { existsSync } from 'node:fs'
 import { unavailable } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
 import type { Attachment } from '../drivers/driver.js'
-import { bringUp } from '../drivers/interface-setup.js'
+import { bringUp, ipv6Sysctls } from '../drivers/interface-setup.js'
 import { linkAlias } from '../drivers/link-alias.js'
 import { isV6, macOf, parseCidr } from '../ip.js'
+import { IPV6_MTU_MIN } from '../mtu.js'
 import { hasErrno, type LinkOperation, type LinkState } from '../native.js'
 import type { FastPathSubnet } from './fast-path.js'
 import { type ForwardingPlan, type PlanEntry, planChanges, planOf } from './forwarding-plan.js'
-import type { Segment } from './segments.js'
+import { type Segment, segmentOf } from './segments.js'
 
 /** The settings of the VXLAN devices. If they change, the devices must be recreated. */
 export interface VxlanConfig {
@@ -27,8 +28,10 @@ export interface Layout {
   readonly packetMtu: number
   /** The gateway's MAC address. With null, it is derived from the gateway's address, and so the same on every node. */
   readonly bridgeMac: string | null
-  /** Whether the sandbox routes packets, as the mesh's does. Others only carry frames. */
+  /** Whether the sandbox routes all its packets, as the mesh's does. Others carry frames. */
   readonly forwards: boolean
+  /** Whether each bridge is its subnet's gateway to the other subnets. */
+  readonly routesSubnets?: boolean
   /** Whether its VXLAN devices answer for IPv6 neighbours too. */
   readonly ipv6: boolean
 }
@@ -78,6 +81,7 @@ export class OverlaySandbox {
       }
       const there = new Set((await this.ctx.native.netLinks(this.netns)).map((l) => l.name))
       for (const s of this.layout.segments) await this.#ensureSegment(s, there, fresh)
+      if (this.layout.routesSubnets) await this.#enableRouting()
       if (!this.layout.forwards) await this.ctx.fastPath.reconcile(this.netns, this.#fastPathSubnets())
     } catch (e) {
       if (!(e instanceof Error) || !('syscall' in e)) throw e
@@ -168,7 +172,7 @@ export class OverlaySandbox {
   /** Disconnects a container. Idempotent. */
   async detach(a: Attachment): Promise<void> {
     // The address may soon belong to a container on another node.
-    for (const { vxlan } of this.#fastPathSubnets())
+    for (const { vxlan } of this.#fastPathSubnets(this.#segmentsWithMacOf(a)))
       await this.ctx.fastPath.apply(this.netns, { op: 'remove', vxlan, mac: a.record.macAddress })
     try {
       await this.ctx.native.netLink(this.netns, [{ op: 'linkDel', name: a.hostLink, tolerate: ['ENODEV'] }])
@@ -177,10 +181,16 @@ export class OverlaySandbox {
     }
   }
 
-  /** A namespace that routes has no fast path, since its rules are on the bridge. */
-  #fastPathSubnets(): FastPathSubnet[] {
+  /** Without IPv4, an endpoint of another subnet can have the same MAC address. */
+  #segmentsWithMacOf({ record }: Attachment): readonly Segment[] {
+    const own = record.ipv4Address === '' && segmentOf(this.layout.segments, record.ipv6Address)
+    return own ? [own] : this.layout.segments
+  }
+
+  /** A namespace that routes all its packets has no fast path, since its rules are on the bridge. */
+  #fastPathSubnets(segments = this.layout.segments): FastPathSubnet[] {
     if (this.layout.forwards) return []
-    return this.layout.segments.map((s) => ({
+    return segments.map((s) => ({
       vxlan: `vxlan${s.index}`,
       bridge: `br${s.index}`,
       bridgeMac: this.#bridgeMac(s),
@@ -256,7 +266,7 @@ export class OverlaySandbox {
     if (!there.has(bridge)) await this.ctx.native.netLink(this.netns, [{ op: 'linkAdd', kind: 'bridge', ...own }])
     await this.ctx.native.netLink(this.netns, [
       { op: 'linkSet', ...own, up: true },
-      // The mesh's bridge needs its IPv4 address. On others it only answers a ping.
+      // A bridge that routes needs its IPv4 address. On others it only answers a ping.
       ...(isV6(s.gateway)
         ? []
         : [
@@ -302,6 +312,24 @@ export class OverlaySandbox {
       // no entry.
       { op: 'bridgePort', name: vxlan, learning: false, flood: true },
     ])
+  }
+
+  /**
+   * The namespace has routes only to the network's own subnets. A packet is routed on the sender's node, and goes from
+   * there like a frame of the receiver's subnet.
+   */
+  async #enableRouting(): Promise<void> {
+    const { native, kernelIpv6 } = this.ctx
+    const { segments, packetMtu } = this.layout
+    if (!isV6(segments[0]!.subnet)) return native.netSysctl(this.netns, { 'net.ipv4.ip_forward': '1' })
+    if (!kernelIpv6 || packetMtu < IPV6_MTU_MIN) return // no container can join
+    await native.netSysctl(this.netns, { 'net.ipv6.conf.all.forwarding': '1' })
+    for (const { index, subnet, gateway: address } of segments) {
+      const dev = `br${index}`
+      await native.netSysctl(this.netns, ipv6Sysctls(dev, false))
+      const { prefix } = parseCidr(subnet)!
+      await native.netLink(this.netns, [{ op: 'addrAdd', dev, address, prefix, tolerate: ['EEXIST'] }])
+    }
   }
 
   #initialSysctls(): Record<string, string> {

@@ -42,13 +42,15 @@ export const overlayNetwork = (
     /** "": IPv6 alone. */
     subnet?: string
     subnet6?: string
+    /** Further subnets. */
+    more?: readonly string[]
     vni?: number
     ingress?: boolean
     internal?: boolean
     encrypted?: boolean
   } = {},
 ): Network => {
-  const subnets = [fields.subnet ?? '10.0.1.0/24', fields.subnet6 ?? ''].filter((s) => s !== '')
+  const subnets = [fields.subnet ?? '10.0.1.0/24', fields.subnet6 ?? '', ...(fields.more ?? [])].filter((s) => s !== '')
   return Network.create({
     id: fields.id ?? OVERLAY,
     spec: NetworkSpec.create({
