@@ -22,7 +22,7 @@ import { checkIpv6Mtu } from './mtu.js'
 import { PREDEFINED } from './network-validation.js'
 import type { ClusterView } from './probes/data-path-probes.js'
 import { SandboxProvisioner } from './sandbox-provisioner.js'
-import { type ForwardingPlan, forwardingPlan, keysFor } from './swarm/forwarding-plan.js'
+import { type ForwardingPlan, forwardingPlan, ipv6RoutingPlan, keysFor } from './swarm/forwarding-plan.js'
 import { NetworkMembership, type Self } from './swarm/membership.js'
 import { type Entry, ownAddresses, type SavedNetwork, savedAs, vnisOf } from './swarm/network-entry.js'
 import {
@@ -462,11 +462,10 @@ export class ClusterNetworks implements ClusterNetworkProvider {
 
   /** Gives containers their routes to the network's other subnets; by default all that are attached. */
   async #syncSubnetRoutes(e: Entry, only?: LocalContainer): Promise<void> {
-    if (!e.sandbox?.layout.routesSubnets) return
-    const { segments } = e.sandbox.layout
+    if (e.record.ipam.pools.length < 2) return
     for (const { attachment, netns } of only ? [only] : this.#sandboxes!.containersOf(e.record.id))
       if (e.locals.has(attachment.record.endpointId))
-        await addSubnetRoutes(this.ctx.native, netns, subnetRoutes(segments, attachment.record))
+        await addSubnetRoutes(this.ctx.native, netns, subnetRoutes(e.state.network, attachment.record))
   }
 
   /** Updates the ports that the change touches, or all of them if the mesh has missed an earlier change. */
@@ -499,7 +498,9 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     const { slot } = this.tunnels
     const peers = this.#membership.encrypts(state.network) ? members.map((m) => throughTunnel(m, slot)) : members
     if (e.record.ingress) return ingressPlan(state, peers, nodeId, locals, this.#provisioner.gateways)
-    return forwardingPlan(state, segmentsOf(state.network), peers, nodeId, locals)
+    const segments = segmentsOf(state.network)
+    const plan = forwardingPlan(state, segments, peers, nodeId, locals)
+    return e.sandbox?.routesIpv6 ? new Map([...plan, ...ipv6RoutingPlan(state, segments, nodeId, locals)]) : plan
   }
 
   // ------------------------------------------------------------ the doctor

@@ -11,8 +11,7 @@ import type { NetworkMembership } from './swarm/membership.js'
 import type { Entry } from './swarm/network-entry.js'
 import { isEncrypted, isNodeLocal } from './swarm/network-state.js'
 import { OverlaySandbox } from './swarm/overlay-sandbox.js'
-import { type Segment, segmentsOf } from './swarm/segments.js'
-import { hasSubnetRoutes } from './swarm/subnet-routes.js'
+import { routesSubnets, type Segment, segmentsOf } from './swarm/segments.js'
 import { sameVxlanConfig, underlayMtu, vxlanConfigOf } from './swarm/underlay.js'
 
 export interface SandboxProvisionerModules {
@@ -86,7 +85,7 @@ export class SandboxProvisioner {
         packetMtu,
         bridgeMac: mac,
         forwards: ingress,
-        routesSubnets: hasSubnetRoutes(e.record, segments),
+        routesSubnets: routesSubnets(e.record, segments),
         ipv6: e.record.ipam.pools.some((p) => isV6(p.subnet)),
       })
       await sandbox.ensure(fresh)

@@ -37,21 +37,25 @@ const count = (answers: readonly string[]): Record<string, number> => {
 /** Containers in two subnets of an internal network reach each other, on one host and across hosts. */
 async function checkSubnets(t: ExecutionContext, lab: Lab, [a, b]: readonly [Host, Host, ...Host[]]): Promise<void> {
   const id = 'ov2aaaaaaaaaaaaaaaaaaaaaa'
-  const subnets = { subnet: '10.0.2.0/29', more: ['10.0.3.0/29'] }
+  const subnets = { subnet: '10.0.2.0/29', more: ['10.0.3.0/29'], subnet6: 'fd00:3::/64' }
   const net = overlayNetwork({ id, name: 'ov2', ...subnets, vni: 4100, internal: true })
   const endpoints = [
-    endpoint('first', a, '10.0.2.2'),
-    endpoint('near', a, '10.0.3.2', { serviceId: 'db' }),
-    endpoint('far', b, '10.0.3.3', { serviceId: 'db' }),
+    endpoint('first', a, '10.0.2.2', { ipv6Address: 'fd00:3::2' }),
+    endpoint('near', a, '10.0.3.2', { serviceId: 'db', ipv6Address: 'fd00:3::3' }),
+    endpoint('far', b, '10.0.3.3', { serviceId: 'db', ipv6Address: 'fd00:3::4' }),
   ]
-  for (const h of [a, b])
-    await h.service.applyNetworkUpdate(fullUpdate(net, 1, { endpoints, services: [service('db', '10.0.2.3')] }))
-  const first = await a.container('first', id, { address: '10.0.2.2' })
-  const near = await a.container('near', id, { address: '10.0.3.2' })
-  const far = await b.container('far', id, { address: '10.0.3.3' })
-  await Promise.all([lab.serve(near.netns, 'near', 80), lab.serve(far.netns, 'far', 80)])
-  const { answers, error } = await lab.get(first.netns, '10.0.2.3', 80, 40)
-  t.deepEqual([error, ...new Set(answers.sort())], [null, 'far 10.0.2.2', 'near 10.0.2.2'])
+  const services = [service('db', '10.0.2.3', { virtualIpv6: 'fd00:3::9' })]
+  for (const h of [a, b]) await h.service.applyNetworkUpdate(fullUpdate(net, 1, { endpoints, services }))
+  const start = (h: Host, at: number) => {
+    const { name, address, ipv6Address } = endpoints[at]!
+    return h.container(name, id, { address, join: { ipv4Address: address, ipv6Address } })
+  }
+  const [first, near, far] = [await start(a, 0), await start(a, 1), await start(b, 2)]
+  await Promise.all([lab.serve(near.netns, 'near', 80, '::'), lab.serve(far.netns, 'far', 80, '::')])
+  for (const [vip, client] of Object.entries({ '10.0.2.3': '::ffff:10.0.2.2', 'fd00:3::9': 'fd00:3::2' })) {
+    const { answers, error } = await lab.get(first.netns, vip, 80, 40)
+    t.deepEqual([error, ...new Set(answers.sort())], [null, `far ${client}`, `near ${client}`])
+  }
 
   const causes = async (h: Host, repair = false): Promise<string> =>
     (await h.service.examine([id], repair)).map((problem) => problem.cause).join('; ')

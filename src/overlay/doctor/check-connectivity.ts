@@ -7,8 +7,7 @@ import { overheadOf } from '../mtu.js'
 import type { DataPathProbes } from '../probes/data-path-probes.js'
 import { ownAddresses } from '../swarm/network-entry.js'
 import { addressesOf } from '../swarm/network-state.js'
-import { segmentFinder } from '../swarm/segments.js'
-import { hasSubnetRoutes } from '../swarm/subnet-routes.js'
+import { routesSubnets, segmentFinder } from '../swarm/segments.js'
 import type { ExpectedNetwork } from './expected-state.js'
 import { largestPacket } from './largest-packet.js'
 import { ping } from './probe.js'
@@ -123,7 +122,7 @@ interface PathResult {
 }
 
 async function probePath(ctx: Context, n: ExpectedNetwork, peer: ClusterMember): Promise<PathResult> {
-  const { direct, routed = [] } = hasSubnetRoutes(n.record, n.segments)
+  const { direct, routed = [] } = routesSubnets(n.record, n.segments)
     ? routesBySubnet(n, peer)
     : { direct: routesTo(ctx, n, peer) }
   if (direct.length + routed.length === 0) return { bytes: null }

@@ -5,6 +5,7 @@ import type { Family } from '../balancer/container-table.js'
 import type { OverlayContext } from '../context.js'
 import { mappedAddress } from '../ingress/host-route.js'
 import { isV6 } from '../ip.js'
+import { keyOf, type PlanEntry } from '../swarm/forwarding-plan.js'
 import { ownAddresses } from '../swarm/network-entry.js'
 import { segmentFinder } from '../swarm/segments.js'
 import { isQueryable, queryDns } from './dns-query.js'
@@ -71,16 +72,16 @@ async function answering(targets: readonly string[], reaches: (to: string) => Pr
 
 /** Follows the kernel's entries from each address to its VTEP. On the ingress network a route names the next hop. */
 async function readVteps(network: ExpectedNetwork, addresses: readonly string[]): Promise<Record<string, string>> {
-  const present = [...(await network.present()).values()]
-  const entries = new Map(present.map((e) => [`${e.kind} ${e.key}`, e]))
-  // Without IPv4, endpoints of two subnets can have the same MAC address.
-  const vteps = new Map(present.filter((e) => e.kind === 'fdb').map((e) => [`${e.dev} ${e.key}`, e.value]))
+  const present = await network.present()
+  const read = (kind: PlanEntry['kind'], dev: string, key = ''): string | undefined =>
+    present.get(keyOf({ kind, dev, key }))?.value
   const local = new Set(network.containers.flatMap((c) => ownAddresses(c.attachment)))
-  const vtepOf = (address: string): string => {
+  const segmentOf = segmentFinder(network.segments)
+  const vtepOf = (address: string): string | undefined => {
     if (local.has(address)) return 'local'
-    const nextHop = entries.get(`route ${address}`)?.value ?? address
-    const neighbour = entries.get(`neigh ${nextHop}`)
-    return (neighbour && vteps.get(`${neighbour.dev.replace('br', 'vxlan')} ${neighbour.value}`)) ?? ''
+    if (network.record.ingress) return read('fdb', 'vxlan0', read('neigh', 'br0', read('route', 'br0', address)))
+    const vxlan = `vxlan${segmentOf(address)!.index}`
+    return read('fdb', vxlan, read('neigh', vxlan, address))
   }
-  return Object.fromEntries(addresses.map((address) => [address, vtepOf(address)]))
+  return Object.fromEntries(addresses.map((address) => [address, vtepOf(address) ?? '']))
 }

@@ -1,5 +1,5 @@
 import type { ClusterMember } from '#proto'
-import { macOf } from '../ip.js'
+import { isV6, macOf } from '../ip.js'
 import type { LinkOperation } from '../native.js'
 import { addressesOf, type NetworkState } from './network-state.js'
 import { type Segment, segmentFinder } from './segments.js'
@@ -16,11 +16,12 @@ export interface PlanEntry {
   readonly dev: string
   /** The address (neigh, route) or the MAC address (fdb). */
   readonly key: string
-  /** The MAC address (neigh), the node's data path address (fdb), or the next hop (route). */
+  /** The MAC address (neigh), the node's data path address (fdb), or the next hop (route; "" if on-link). */
   readonly value: string
 }
 
-const keyOf = (e: Omit<PlanEntry, 'value'>): string => `${e.dev} ${e.kind} ${e.key}`
+/** An entry's key in a plan. */
+export const keyOf = (e: Omit<PlanEntry, 'value'>): string => `${e.dev} ${e.kind} ${e.key}`
 
 /** A plan of these entries. */
 export const planOf = (entries: readonly PlanEntry[]): ForwardingPlan => new Map(entries.map((e) => [keyOf(e), e]))
@@ -54,6 +55,29 @@ export function forwardingPlan(
   return planOf(entries)
 }
 
+/**
+ * The entries that route IPv6 between the segments. One IPv6 subnet spans those of IPv4, so each address has its own
+ * route, and in the other segments it resolves to the gateway's MAC address. Pure.
+ */
+export function ipv6RoutingPlan(
+  state: NetworkState,
+  segments: readonly Segment[],
+  selfNodeId: string,
+  localAddresses: ReadonlySet<string>,
+): ForwardingPlan {
+  const entries: PlanEntry[] = []
+  const segmentOf = segmentFinder(segments)
+  for (const e of Object.values(state.endpoints)) {
+    const key = e.ipv6Address
+    const own = key && segmentOf(e.address || key)
+    if (!own || (e.nodeId !== selfNodeId && localAddresses.has(key))) continue
+    entries.push({ kind: 'route', dev: `br${own.index}`, key, value: '' })
+    for (const { index, gateway } of segments)
+      if (index !== own.index) entries.push({ kind: 'neigh', dev: `vxlan${index}`, key, value: macOf(gateway) })
+  }
+  return planOf(entries)
+}
+
 /** The keys of all entries that these addresses may have. */
 export const keysFor = (segments: readonly Segment[], addresses: Iterable<string>): string[] =>
   [...addresses].flatMap((key) =>
@@ -64,19 +88,21 @@ export const keysFor = (segments: readonly Segment[], addresses: Iterable<string
     ]),
   )
 
+const hostPrefix = (address: string): string => `${address}/${isV6(address) ? 128 : 32}`
+
 const replace = (e: PlanEntry): LinkOperation =>
   e.kind === 'fdb'
     ? { op: 'fdbReplace', dev: e.dev, mac: e.key, dst: e.value }
     : e.kind === 'neigh'
       ? { op: 'neighReplace', dev: e.dev, address: e.key, mac: e.value }
-      : { op: 'routeReplace', to: `${e.key}/32`, via: e.value, dev: e.dev, onlink: true }
+      : { op: 'routeReplace', to: hostPrefix(e.key), dev: e.dev, ...(e.value !== '' && { via: e.value, onlink: true }) }
 
 const remove = (e: PlanEntry): LinkOperation =>
   e.kind === 'fdb'
     ? { op: 'fdbDel', dev: e.dev, mac: e.key, dst: e.value, tolerate: ['ENOENT'] }
     : e.kind === 'neigh'
       ? { op: 'neighDel', dev: e.dev, address: e.key, tolerate: ['ENOENT'] }
-      : { op: 'routeDel', to: `${e.key}/32`, dev: e.dev, tolerate: ['ESRCH'] }
+      : { op: 'routeDel', to: hostPrefix(e.key), dev: e.dev, tolerate: ['ESRCH'] }
 
 /**
  * The diff between two plans, in two steps: `first` is applied before containers are updated, `after` afterwards. The

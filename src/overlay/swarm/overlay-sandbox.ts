@@ -252,8 +252,8 @@ export class OverlaySandbox {
       if (n.dev.startsWith('vxlan') && n.address !== '')
         entries.push({ kind: 'fdb', dev: n.dev, key: n.mac, value: n.address })
     for (const r of await this.ctx.native.netRoutes(this.netns))
-      if (r.to.endsWith('/32') && r.via !== '' && r.table === 254)
-        entries.push({ kind: 'route', dev: r.dev, key: r.to.slice(0, -3), value: r.via })
+      if (r.table === 254 && (r.to.endsWith('/128') || (r.to.endsWith('/32') && r.via !== '')))
+        entries.push({ kind: 'route', dev: r.dev, key: r.to.split('/')[0]!, value: r.via })
     return planOf(entries)
   }
 
@@ -319,17 +319,20 @@ export class OverlaySandbox {
    * there like a frame of the receiver's subnet.
    */
   async #enableRouting(): Promise<void> {
-    const { native, kernelIpv6 } = this.ctx
-    const { segments, packetMtu } = this.layout
-    if (!isV6(segments[0]!.subnet)) return native.netSysctl(this.netns, { 'net.ipv4.ip_forward': '1' })
-    if (!kernelIpv6 || packetMtu < IPV6_MTU_MIN) return // no container can join
-    await native.netSysctl(this.netns, { 'net.ipv6.conf.all.forwarding': '1' })
-    for (const { index, subnet, gateway: address } of segments) {
-      const dev = `br${index}`
-      await native.netSysctl(this.netns, ipv6Sysctls(dev, false))
-      const { prefix } = parseCidr(subnet)!
-      await native.netLink(this.netns, [{ op: 'addrAdd', dev, address, prefix, tolerate: ['EEXIST'] }])
+    const { segments } = this.layout
+    const sysctls: Record<string, string> = isV6(segments[0]!.subnet) ? {} : { 'net.ipv4.ip_forward': '1' }
+    if (this.routesIpv6) {
+      sysctls['net.ipv6.conf.all.forwarding'] = '1'
+      // A bridge sends neighbour solicitations from its link-local address.
+      for (const { index } of segments) Object.assign(sysctls, ipv6Sysctls(`br${index}`, false))
     }
+    await this.ctx.native.netSysctl(this.netns, sysctls)
+  }
+
+  /** Whether IPv6 is routed between the bridges, so that the plan needs entries for that. */
+  get routesIpv6(): boolean {
+    const { routesSubnets = false, ipv6, packetMtu } = this.layout
+    return routesSubnets && ipv6 && this.ctx.kernelIpv6 && packetMtu >= IPV6_MTU_MIN
   }
 
   #initialSysctls(): Record<string, string> {

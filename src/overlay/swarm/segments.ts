@@ -32,6 +32,10 @@ export function segmentsOf(n: Network): Segment[] {
   return v4.length > 0 ? v4 : all
 }
 
+/** Whether the network's namespace routes between its bridges for containers. That of the routing mesh has its own routes. */
+export const routesSubnets = (network: { readonly ingress: boolean }, segments: readonly Segment[]): boolean =>
+  !network.ingress && segments.length > 1
+
 /** Null if the address is in none of the network's subnets. */
 export const segmentOf = (segments: readonly Segment[], address: string): Segment | null =>
   segmentFinder(segments)(address)

@@ -1,31 +1,37 @@
-// Containers reach the other subnets of their overlay network by their own subnet's gateway, which is in the network's
-// namespace on their node.
+// The routes of containers to the other subnets of their overlay network. The network's namespace on the sender's node
+// forwards the packets.
+import type { Network } from '#proto'
 import type { EndpointRecord } from '../contract.js'
+import { isV6 } from '../ip.js'
 import { hasErrno, type LinkOperation, type NetNative } from '../native.js'
-import { type Segment, segmentOf } from './segments.js'
+import { segmentOf, subnetsOf } from './segments.js'
 
 type Endpoint = Pick<EndpointRecord, 'interfaceName' | 'ipv4Address' | 'ipv6Address'>
 
 export interface SubnetRoute {
   readonly to: string
-  readonly via: string
+  /** Without it, the subnet is on-link. */
+  readonly via?: string
   readonly dev: string
 }
 
 /** Above that of a directly connected subnet, so that the route of another network with these addresses stays. */
 const METRIC = 1024
 
-/** Whether containers need routes between the network's subnets. On the ingress network only the mesh sends to them. */
-export const hasSubnetRoutes = (network: { readonly ingress: boolean }, segments: readonly Segment[]): boolean =>
-  !network.ingress && segments.length > 1
-
-/** The routes of a container to the subnets that its endpoint is not in. Pure. */
-export function subnetRoutes(segments: readonly Segment[], endpoint: Endpoint): SubnetRoute[] {
-  const own = segmentOf(segments, endpoint.ipv4Address || endpoint.ipv6Address)
-  if (!own) return []
-  return segments
-    .filter(({ subnet }) => subnet !== own.subnet)
-    .map(({ subnet }) => ({ to: subnet, via: own.gateway, dev: endpoint.interfaceName }))
+/**
+ * A route to each subnet that the endpoint is not in: by its own subnet's gateway for IPv4, and on-link for IPv6 (see
+ * `ipv6RoutingPlan`). The ingress network needs none, since only the routing mesh sends to its tasks. Pure.
+ */
+export function subnetRoutes(network: Network, endpoint: Endpoint): SubnetRoute[] {
+  if (network.spec?.ingress) return []
+  const subnets = subnetsOf(network)
+  return [endpoint.ipv4Address, endpoint.ipv6Address].flatMap((address) => {
+    const own = address && segmentOf(subnets, address)
+    if (!own) return []
+    return subnets
+      .filter(({ subnet }) => subnet !== own.subnet && isV6(subnet) === isV6(address))
+      .map(({ subnet }) => ({ to: subnet, ...(!isV6(address) && { via: own.gateway }), dev: endpoint.interfaceName }))
+  })
 }
 
 /** Idempotent. A container that has exited, or whose interface is gone, down or without its address, gets none. */
@@ -34,6 +40,7 @@ export async function addSubnetRoutes(
   netns: string,
   routes: readonly SubnetRoute[],
 ): Promise<void> {
+  if (routes.length === 0) return
   const tolerate = ['ENODEV', 'ENETDOWN', 'ENETUNREACH', 'EHOSTUNREACH', 'EACCES']
   try {
     await native.netLink(
