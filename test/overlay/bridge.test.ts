@@ -53,6 +53,21 @@ run(
     await h.service.deleteSandbox(c.id)
     await h.service.removeNetwork(shown.id)
 
+    const small = await h.network('small', {
+      ipam: { driver: 'default', options: {}, pools: [{ subnet: '10.79.4.8/29' }] },
+    })
+    const older = await h.container('older', small.id)
+    await h.service.resizeNetwork(small.id, '10.79.4.0/24')
+    for (const address of ['10.79.4.8', '10.79.4.15', '10.79.4.200']) {
+      const newer = await h.container(address, small.id, { address })
+      await lab.serve(newer.netns, 'newer', 80)
+      const answers = [`newer ${older.endpoint.ipv4Address}`]
+      t.deepEqual(await lab.get(older.netns, address, 80), { answers, error: null }, `${address} after a resize`)
+      await h.service.deleteSandbox(newer.id)
+    }
+    await h.service.deleteSandbox(older.id)
+    await h.service.removeNetwork(small.id)
+
     const next = ports[3]!.hostPort + 1
     const withLock = await h.service.publish(b.id, [
       { containerPort: 80, protocol: 'tcp', hostIp: '', hostPort: 0 },

@@ -61,7 +61,7 @@ export const SOAKS: Readonly<Record<string, Soak>> = {
   'gateway-failover': short("the manual's keepalived example", 'keepalived', 'pebble'),
   'gateway-orders': short('the leader is killed at each step of an ACME order', 'pebble'),
   hold: long('held requests are stored once through deploys, moves and reboots', { programs: ['psql'] }),
-  'hold-clients': short('5,000 clients of held routes'),
+  'hold-clients': short('5,000 clients of held routes, also with the HAProxy in HAPROXY3'),
   hosts: vm('the Debian package on each supported kernel'),
   install: long('the packages install and leave nothing behind', {
     programs: ['mmdebstrap'],
