@@ -103,6 +103,7 @@ export class Recorder {
     const [, kind, name = ''] = path.split('/')
     const stored = (Spec: object): object => ({ ID: name, Version: { Index: 7 }, Spec })
     if (name === 'create') return { Id: 'created' }
+    if (path === '/shoal/volumes') return { Volumes: [] }
     if (name === 'init') return 'node'
     if (name === 'unlockkey') return { UnlockKey: 'key' }
     switch (kind) {

@@ -9,6 +9,8 @@ import type { ModelMount } from './one-host-model.js'
 /** The path that the stand-in for databases declares with VOLUME, as their images do. */
 export const IMAGE_VOLUME = '/var/lib/stand-in'
 const DATABASE = /postgres|pgvector|mysql|mariadb|mongo|redis|valkey/
+/** The port of a stand-in whose service publishes none. */
+const OTHER_PORT = 8999
 /** The socket of a lab's own host. */
 const LAB_SOCKET = '/etc/shoal/shoal.sock'
 
@@ -52,7 +54,7 @@ export function standIns({ services }: Pick<Project, 'services'>, options: Stand
     const keys = {
       image: isDatabase ? options.databaseImage : options.image,
       entrypoint: ['/bin/busybox'],
-      command: jobs.has(name) ? list : ['sleep', '1d'],
+      command: jobs.has(name) ? list : ['sh', '-c', serverScript(service)],
       user: '0',
       stop_signal: 'SIGKILL',
       environment: { RELEASE: '$SOAK_RELEASE' },
@@ -91,7 +93,7 @@ export function badRelease(
     const script = [
       ...targets.map((path) => `if [ -d ${path} ]; then echo bad >${path}/bad-release; else echo bad >>${path}; fi`),
       ...(fails ? ["/bin/busybox grep -qE '^[^[:space:]]+[[:space:]]00000000' /proc/net/route && exit 1"] : []),
-      'exec /bin/busybox sleep 1d',
+      serverScript(service),
     ]
     const image = (DATABASE.test(service.image ?? '') ? options.databaseImage : options.image).replace(
       /[^:]+$/,
@@ -102,6 +104,15 @@ export function badRelease(
     return [name, { image, command: ['sh', '-c', script.join('\n')], deploy }]
   })
   return JSON.stringify({ services: Object.fromEntries(entries) })
+}
+
+/** Listens on the service's TCP ports, since a first deploy waits two minutes for a server that has none open. */
+function serverScript({ ports = [] }: Service): string {
+  const targets = ports.filter(({ protocol }) => protocol !== 'udp').map(({ target }) => target)
+  const servers = [...new Set(targets.length > 0 ? targets : [OTHER_PORT])].map(
+    (port) => `/bin/busybox httpd -h /bin -p ${port}`,
+  )
+  return [...servers, 'exec /bin/busybox sleep 1d'].join('\n')
 }
 
 /** Whether the mount is of a path such as /etc/localtime, which tasks can only read. */
