@@ -56,10 +56,11 @@ test('a volume is converted, grown, backed up, restored, moved and converted bac
   await label('384M')
   await listed(/% of 384MiB/)
   await inTask(m1, 'db', 'rm -r /data/fill')
-  await shoal('backup run db')
+  const [, backup] = /^db: Saved backup (\w+)/m.exec(await shoal('backup run db'))!
 
   await inTask(m1, 'db', 'echo later >/data/file')
-  await shoal('volume restore --force db')
+  // Since the data has shrunk, a restore asks which backup is meant.
+  await shoal(`volume restore --force --snapshot ${backup} db`)
   await shoal('volume move db w1')
   await listed(/w1 .*% of 384MiB/)
   t.is(await state(), saved)
