@@ -9,7 +9,8 @@ need dpkg-scanpackages:dpkg-dev
 suite_apt "$suite"
 new=$cache/apt-source-$suite.new
 mkdir -p "$new/partial"
+# The previous release installs wireguard-tools.
 apt-get "${apt[@]}" -o Dir::Cache::archives="$new" install --download-only --no-install-recommends -y \
-  btrfs-progs haproxy restic >&2
+  btrfs-progs haproxy restic wireguard-tools >&2
 (cd "$new" && dpkg-scanpackages . >Packages)
 mv "$new" "$cache/apt-source-$suite"
