@@ -39,8 +39,9 @@ export interface Application extends Driver {
   readonly isBuilt: boolean
 }
 
-const BUILT_DIRECTORY = resolve('test/data/applications')
-const isBuilt = (name: string): boolean => existsSync(join(BUILT_DIRECTORY, name))
+const OWN_DIRECTORY = resolve('test/data/applications')
+/** Those applications need no images. */
+const isOwn = (name: string): boolean => existsSync(join(OWN_DIRECTORY, name))
 
 const referenceDirectory = (): string =>
   resolve(
@@ -49,12 +50,12 @@ const referenceDirectory = (): string =>
   )
 
 export const applicationNames = (): string[] =>
-  [BUILT_DIRECTORY, referenceDirectory()].flatMap((directory) =>
+  [OWN_DIRECTORY, referenceDirectory()].flatMap((directory) =>
     readdirSync(directory).filter((name) => existsSync(join(directory, name, 'app.mjs'))),
   )
 
 export async function loadApplication(name: string): Promise<Application> {
-  const directory = join(isBuilt(name) ? BUILT_DIRECTORY : referenceDirectory(), name)
+  const directory = join(isOwn(name) ? OWN_DIRECTORY : referenceDirectory(), name)
   const { default: driver } = (await import(pathToFileURL(join(directory, 'app.mjs')).href)) as { default: Driver }
   // The gateway's own CA signs for .internal, so no ACME server is asked.
   return {
@@ -62,7 +63,7 @@ export async function loadApplication(name: string): Promise<Application> {
     name,
     domain: `${name}.internal`,
     projectDirectory: join(directory, 'project'),
-    isBuilt: isBuilt(name),
+    isBuilt: existsSync(join(directory, 'project/Dockerfile')),
   }
 }
 
@@ -75,7 +76,7 @@ export const pushImages = (name: string, registry: string): Promise<void> =>
   runImageScript(name, 'push', { env: { ...process.env, REGISTRY: registry } })
 
 async function runImageScript(name: string, verb: string, options: Parameters<typeof run>[2]): Promise<void> {
-  if (isBuilt(name)) return
+  if (isOwn(name)) return
   // Each application has its own directory, since their layers have the same file names.
   const cache = resolve(process.env.SHOAL_APPLICATION_CACHE || 'build/applications/cache', name)
   mkdirSync(cache, { recursive: true })

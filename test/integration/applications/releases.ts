@@ -9,6 +9,7 @@ import { BUSYBOX } from '../../../src/lab/index.js'
 import { call } from '../support.js'
 import type { Application } from './application.js'
 import type { Checkout } from './checkout.js'
+import { SOURCE_CHANGES } from './source-changes.js'
 
 export type Release = 'old' | 'new' | 'bad'
 
@@ -58,7 +59,7 @@ export class SourceReleases implements Releases {
   readonly #path: string
 
   constructor(
-    directory: string,
+    private readonly directory: string,
     private readonly application: Application,
   ) {
     this.#path = join(directory, 'release')
@@ -67,6 +68,7 @@ export class SourceReleases implements Releases {
 
   async publish(release: Release): Promise<void> {
     writeFileSync(this.#path, release)
+    SOURCE_CHANGES[this.application.name]?.(this.directory, release)
   }
 
   async isDeployed(checkout: Checkout): Promise<boolean> {

@@ -55,6 +55,8 @@ async function upgradeWithCompose(installation: Installation, step: StepContext)
     (await call<ContainerSummary[]>(checkout.host.socket, 'GET', '/containers/json')).find(
       ({ Labels }) => Labels['com.docker.compose.service'] === application.service,
     ) ?? assert.fail(`${application.service} does not run`)
+  // Two containers cannot publish one port.
+  checkout.addServices({ [application.service]: { deploy: { replicas: 1 } } })
   await releases.publish('old')
   await checkout.output(['compose', 'up', '--detach'])
   const before = await until(`${application.service} runs`, 300, container)
