@@ -109,6 +109,13 @@ test.serial('a member that was downgraded gets no session, and so no peers', asy
   t.is(agent.members, null)
 })
 
+test.serial('the members say which nodes have routes between subnets', async (t) => {
+  const upgraded = await connect({})
+  const older = await connect({ features: FEATURES.filter((feature) => feature !== 'subnet-routes') })
+  t.true((await memberSeenBy(upgraded, upgraded)).hasSubnetRoutes)
+  t.false((await memberSeenBy(upgraded, older)).hasSubnetRoutes)
+})
+
 test.serial('a node behind NAT is known as such, is not dialed, and cannot be promoted', async (t) => {
   const agent = await connect({ isBehindNat: true, hostname: 'pc' })
   t.true((await memberSeenBy(agent, agent)).isBehindNat)

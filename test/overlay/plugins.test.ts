@@ -244,6 +244,7 @@ run('a plugin that connects beyond the host is notified of the nodes', async (t)
     dataPathAddress: `10.88.0.1${n}`,
     ingressIndex: n,
     answersProbes: false,
+    hasSubnetRoutes: true,
     dataPathKeys: [],
     isBehindNat: false,
     dataPathIpv6Address: '',

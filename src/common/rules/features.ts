@@ -16,6 +16,7 @@ const SINCE_0_9_0 = [
   'raft-format-5', // format 5 of the Raft log
   'stack-env', // the variables of `shoal env`
   'stream-barriers', // a gateway whose barriers cover the ends of streams, and late responses
+  'subnet-routes', // containers have routes to the other subnets of their overlay network
 ] as const
 
 /** The features that a leader of the previous release checks. This release only reports them. */

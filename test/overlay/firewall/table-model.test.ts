@@ -218,6 +218,7 @@ run('every table and every change is sent by netlink, and gives the ruleset that
     isBehindNat: false,
     dataPathIpv6Address: '',
     answersProbes: false,
+    hasSubnetRoutes: true,
   })
   const mesh = (n: number) => ({
     protocol: 'tcp' as const,

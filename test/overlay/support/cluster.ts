@@ -30,6 +30,7 @@ export const membersOf = (hosts: readonly Host[]) =>
         hostname: h.name,
         dataPathAddress: h.address,
         ingressIndex: i + 1,
+        hasSubnetRoutes: true,
       }),
     ),
     dataPathPort: 4789,
