@@ -283,6 +283,7 @@ int command_hold(const struct overlayfs *spec);
 int command_view(const struct overlayfs *spec, const char *at, char **binds, size_t count);
 int command_view_of(const char *mount_namespace);
 int command_cat(const struct overlayfs *spec, const char *path, uint64_t bytes_max);
+int command_compare(const struct overlayfs *spec);
 int command_changes(const struct overlayfs *spec);
 int command_usage(char **roots, int count);
 int command_inherit(const struct overlayfs *spec, const char *root, const char *list, char **alike, int count);

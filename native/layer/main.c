@@ -187,6 +187,8 @@ static int run(int argc, char **argv)
 		return need(overlay.upper, "upper") ? command_view(&overlay, need(apply.root, "root"), argv + optind, (size_t)(argc - optind)) : 1;
 	if (strcmp(command, "cat") == 0)
 		return command_cat(&overlay, apply.path, apply.bytes_max);
+	if (strcmp(command, "compare") == 0)
+		return command_compare(&overlay);
 	if (strcmp(command, "changes") == 0)
 		return need(overlay.upper, "upper") ? command_changes(&overlay) : 1;
 	if (strcmp(command, "usage") == 0)

@@ -30,8 +30,8 @@ interface Copy extends Sent {
   receive(from?: ClientConnection): Promise<number | null>
 }
 
-/** A folder that becomes a copy of `files`, as they are at each call. */
-async function copyOf(t: ExecutionContext, files: () => readonly SentFile[]): Promise<Copy> {
+/** A folder that becomes a copy of `files`, as they are at each call. With `above`, the layers on top of it, contents are compared. */
+async function copyOf(t: ExecutionContext, files: () => readonly SentFile[], above?: string[]): Promise<Copy> {
   const { ours, theirs } = await connection(t)
   const sender = sendsFiles(files)
   serve(t, theirs, { FileSync: { DiffCopy: sender.DiffCopy } })
@@ -47,7 +47,8 @@ async function copyOf(t: ExecutionContext, files: () => readonly SentFile[]): Pr
       const onBytes = (n: number): void => {
         bytes += n
       }
-      const copy = { before: existsSync(list) ? list : null, open: async () => ({ into, list: next }) }
+      const layers = above && [...above, into]
+      const copy = { before: existsSync(list) ? list : null, layers, open: async () => ({ into, list: next }) }
       const o = { scratchDir: dir, onBytes, signal: new AbortController().signal }
       if (!(await updateFiles(from, { 'dir-name': 'context' }, tool, copy, o))) return null
       renameSync(next, list)
@@ -110,6 +111,24 @@ test('a second transfer sends what changed, removes what is gone, and keeps the 
   t.deepEqual(readdirSync(copy.into).sort(), ['a', 'b', 'c'])
   t.deepEqual(readdirSync(join(copy.into, 'a')), ['one'])
   t.is(lstatSync(join(copy.into, 'a')).mtimeMs, 1_700_000_000_123.4568)
+})
+
+test('a file with unchanged metadata is compared with that of the topmost layer that has it', async (t) => {
+  // More than one batch. The last name is not UTF-8.
+  const paths = [...Array.from({ length: 600 }, (_, i) => `f ${1000 + i}`), Buffer.from([0xff])]
+  const contents = new Map<string | Buffer, string>()
+  const upper = folder(t)
+  const copy = await copyOf(t, () => paths.map((path) => ({ path, content: contents.get(path) ?? 'old' })), [upper])
+  await copy.receive()
+  t.is(await copy.receive(), null)
+  for (const path of [paths[0]!, paths[300]!, paths.at(-1)!]) {
+    contents.set(path, 'new')
+    await t.throwsAsync(copy.receive(), { code: 'staleCopy' })
+    writeFileSync(Buffer.concat([Buffer.from(`${upper}/`), Buffer.from(path)]), 'new')
+    t.is(await copy.receive(), null)
+  }
+  symlinkSync('f 1002', join(upper, 'f 1001'))
+  await t.throwsAsync(copy.receive(), { code: 'staleCopy', message: '"f 1001" differs from its cached copy' })
 })
 
 test('a hard link goes with the file that it points to', async (t) => {

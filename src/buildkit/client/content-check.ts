@@ -1,41 +1,66 @@
 // Docker's clients name a context by its base name alone. So a file with the size and mtime of the cached one may come
 // from another directory, and its contents have to be compared.
-import { createHash } from 'node:crypto'
-import { open } from 'node:fs/promises'
-import { conflict } from '../../common/index.js'
-import { rawPath } from '../wire/file-stat.js'
-import { displayPath, type ListedEntry } from './file-list.js'
+import { conflict, ShoalError } from '../../common/index.js'
+import type { LayerProcess, LayerTool } from '../../runtime/index.js'
+import type { ListedEntry } from './file-list.js'
 
-const READ_BYTES = 1024 ** 2
+/** Each write wakes the process, so it gets files in batches of about this size. A file counts as one block at least. */
+const BATCH_BYTES = 1024 ** 2
+const BLOCK_BYTES = 4096
 
 /** Whether the entry's metadata does not identify its contents. */
 export const needsContentCheck = ({ kind, target, size, version }: ListedEntry): boolean =>
   kind === 'file' && target === '' && size > 0 && version === ''
 
 /**
- * Compares a cached file with the SHA-256 of the client's. `layers`: the directories of the copy, the topmost first.
- *
- * @throws conflict `staleCopy` if they differ
+ * Compares the files of a cached copy with the client's through a shoal-layer process, which is started for the first
+ * one. `flush` and `finish` throw the conflict `staleCopy` if one differs.
  */
-export async function checkContent(layers: readonly string[], entry: ListedEntry, digest: Buffer): Promise<void> {
-  if (!(await cachedDigest(layers, entry))?.equals(digest))
-    throw conflict('staleCopy', `"${displayPath(entry.path)}" differs from its cached copy`)
+export class ContentCheck {
+  #process: LayerProcess | null = null
+  #unsent = ''
+  #unsentFileBytes = 0
+
+  constructor(
+    private readonly tool: LayerTool,
+    /** The directories of the copy, the topmost first. */
+    private readonly layers: readonly string[],
+  ) {}
+
+  /** `sha256`: of the client's file, in hex. */
+  add({ path, size }: ListedEntry, sha256: string): void {
+    this.#unsent += `sha256:${sha256} ${path}\0`
+    this.#unsentFileBytes += Math.max(size, BLOCK_BYTES)
+  }
+
+  /** Sends a batch, if one is complete. Resolves when the process can take more. */
+  async flush(): Promise<void> {
+    if (this.#unsentFileBytes >= BATCH_BYTES) await this.#send()
+  }
+
+  /** Resolves when all files are compared. */
+  async finish(): Promise<void> {
+    if (this.#unsent !== '') await this.#send()
+    await this.#process?.finish().catch(rethrow)
+  }
+
+  async abandon(): Promise<void> {
+    await this.#process?.kill()
+  }
+
+  async #send(): Promise<void> {
+    const lines = Buffer.from(this.#unsent, 'latin1')
+    this.#unsent = ''
+    this.#unsentFileBytes = 0
+    this.#process ??= this.tool.start(
+      'compare',
+      this.layers.flatMap((layer) => ['--lower', layer]),
+    )
+    await this.#process.write(lines).catch(rethrow)
+  }
 }
 
-async function cachedDigest(layers: readonly string[], { path, size }: ListedEntry): Promise<Buffer | null> {
-  for (const layer of layers) {
-    await using file = await open(rawPath(layer, path)).catch((caught: NodeJS.ErrnoException) => {
-      if (caught.code !== 'ENOENT' && caught.code !== 'ENAMETOOLONG') throw caught
-      return null
-    })
-    if (!file) continue
-    const hash = createHash('sha256')
-    const buffer = Buffer.allocUnsafe(Math.min(size + 1, READ_BYTES))
-    for (;;) {
-      const { bytesRead } = await file.read(buffer, 0, buffer.length)
-      hash.update(buffer.subarray(0, bytesRead))
-      if (bytesRead < buffer.length) return hash.digest()
-    }
-  }
-  return null
+function rethrow(caught: unknown): never {
+  const { errno, path } = ShoalError.from(caught).fields
+  throw errno === 'ESTALE' ? conflict('staleCopy', `"${path}" differs from its cached copy`) : caught
 }

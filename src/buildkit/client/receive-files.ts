@@ -9,7 +9,7 @@ import type { CallMetadata } from '../wire/duplex-call.js'
 import type { FileKind } from '../wire/file-mode.js'
 import { CachedList } from './cached-list.js'
 import { type ChangeHandler, Changes } from './changes.js'
-import { checkContent } from './content-check.js'
+import { ContentCheck } from './content-check.js'
 import { DiskQueue } from './disk-queue.js'
 import { displayPath, type ListedEntry } from './file-list.js'
 import { SmallTreeWriter } from './small-tree-writer.js'
@@ -22,8 +22,6 @@ const REQUESTED_BYTES_MAX = 8 * 1024 * 1024
 const BUFFERED_BYTES_MAX = 8 * REQUESTED_BYTES_MAX
 /** Larger files are requested last, one by one, and are written as they arrive. */
 const SMALL_BYTES_MAX = 1024 * 1024
-/** How many cached files are open for comparison at a time. */
-const CHECKS_MAX = 32
 
 /** The tar types of files without contents. */
 const SPECIAL: Partial<Record<FileKind, TarType>> = {
@@ -51,7 +49,7 @@ export async function receiveFiles(
 ): Promise<void> {
   const copy: CachedCopy = { before: null, open: async () => ({ into: o.into, list: null }) }
   const call = connection.open(DIFF_COPY, metadata, o.signal)
-  await new Transfer(call, new Changes(copy, null), o, (into) => {
+  await new Transfer(call, new Changes(copy, null), tool, o, (into) => {
     const large = (): TreeWriter => new TreeWriter(tool, into)
     return o.isReadOnce ? new SmallTreeWriter(o.into, large) : large()
   }).run()
@@ -73,7 +71,7 @@ export async function updateFiles(
   try {
     const changes = new Changes(copy, before)
     const call = connection.open(DIFF_COPY, metadata, o.signal)
-    await new Transfer(call, changes, o, (into) => new TreeWriter(tool, into)).run()
+    await new Transfer(call, changes, tool, o, (into) => new TreeWriter(tool, into)).run()
     return !changes.isEmpty
   } finally {
     await before?.close()
@@ -99,8 +97,7 @@ class Transfer implements ChangeHandler {
   /** Hard links are created last, since their targets may still be in flight. */
   readonly #hardLinks: DiskQueue<ListedEntry>
   readonly #pending = new Map<number, PendingFile>()
-  /** Cached files that have arrived and are not compared yet. */
-  readonly #unchecked: PendingFile[] = []
+  readonly #contentCheck: ContentCheck
   #pendingBytes = 0
   /** Bytes of small files that are not complete. */
   #bufferedBytes = 0
@@ -109,10 +106,12 @@ class Transfer implements ChangeHandler {
   constructor(
     private readonly call: ClientCall<Packet, Buffer>,
     private readonly changes: Changes,
+    tool: LayerTool,
     private readonly o: Options,
     writerFor: (into: () => Promise<string>) => TreeWriter | SmallTreeWriter,
   ) {
     this.#writer = writerFor(async () => (await changes.open()).into)
+    this.#contentCheck = new ContentCheck(tool, changes.copy.layers ?? [])
     this.#small = new DiskQueue(o.scratchDir)
     this.#large = new DiskQueue(o.scratchDir)
     this.#hardLinks = new DiskQueue(o.scratchDir)
@@ -124,7 +123,7 @@ class Transfer implements ChangeHandler {
       if (!this.#isDone) throw internal('transferBroken', 'the client stopped in the middle of its files')
     } catch (caught) {
       this.call.cancel()
-      await this.#writer.abandon()
+      await Promise.all([this.#writer.abandon(), this.#contentCheck.abandon()])
       this.o.signal.throwIfAborted()
       throw caught
     } finally {
@@ -141,14 +140,14 @@ class Transfer implements ChangeHandler {
     }
     await this.#writer.flush()
     await this.#requestMore()
-    await this.#checkReceived()
+    await this.#contentCheck.flush()
     if (this.#isDone || !this.changes.isComplete || this.#pending.size > 0) return
     for (let entry = await this.#hardLinks.peek(); entry; entry = await this.#hardLinks.peek()) {
       this.#writer.special(entry, 'hardLink')
       this.#hardLinks.drop()
       await this.#writer.flush()
     }
-    await this.#writer.finish()
+    await Promise.all([this.#writer.finish(), this.#contentCheck.finish()])
     this.#isDone = true
     this.#send(PacketType.END)
   }
@@ -170,14 +169,6 @@ class Transfer implements ChangeHandler {
 
   async check(entry: ListedEntry): Promise<void> {
     await this.#small.push({ ...entry, isCached: true })
-  }
-
-  async #checkReceived(): Promise<void> {
-    const { layers = [] } = this.changes.copy
-    while (this.#unchecked.length > 0)
-      await Promise.all(
-        this.#unchecked.splice(0, CHECKS_MAX).map((f) => checkContent(layers, f.entry, f.hash!.digest())),
-      )
   }
 
   /** Requests as many small files as the limits allow, and then the large ones. */
@@ -235,7 +226,7 @@ class Transfer implements ChangeHandler {
     this.#pending.delete(entry.id)
     this.#pendingBytes -= entry.size
     if (file.hash) {
-      this.#unchecked.push(file)
+      this.#contentCheck.add(entry, file.hash.digest('hex'))
       return
     }
     // For files that they cannot read, clients send nothing and report nothing.

@@ -40,7 +40,7 @@ interface Copy {
   readonly onBytes: (bytes: number) => void
 }
 
-/** Brings the copy up to date. If nothing has changed, no process is started and nothing is written. */
+/** Brings the copy up to date. If nothing has changed, nothing is written. */
 async function update(o: StepRun, { step, key, before, onBytes }: Copy): Promise<Tree> {
   const { cache } = o.parts
   const { folder, followPaths, excludePatterns } = step
