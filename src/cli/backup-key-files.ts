@@ -1,7 +1,6 @@
 // Recognizes files with the key of a backup target, which builds and deploys leave out. The key opens all data and secrets.
 import { type BigIntStats, readFileSync, type Stats } from 'node:fs'
 import { relative } from 'node:path'
-import { fileText } from '../common/file-text.js'
 import { printable } from '../common/printable.js'
 import { BACKUP_KEY } from '../common/rules/backup-key.js'
 
@@ -13,7 +12,8 @@ const BYTES_MAX = 2048
 export function isBackupKeyFile(path: string | Buffer, stats: Stats | BigIntStats): boolean {
   if (!stats.isFile() || stats.size < BYTES_MIN || stats.size > BYTES_MAX) return false
   try {
-    return BACKUP_KEY.test(fileText(readFileSync(path)))
+    // A key is ASCII, which UTF-16 pads with zeros. Decoding binary files as UTF-8 would take longer than reading them.
+    return BACKUP_KEY.test(readFileSync(path, 'latin1').replaceAll('\0', ''))
   } catch {
     // A file that cannot be read cannot be sent either.
     return false
