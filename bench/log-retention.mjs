@@ -29,6 +29,8 @@ const ROUNDS = 3
 const PATTERNS = ['user=31337 ', 'status=5[0-9]+ .*took=99[0-9]ms']
 /** The generated lines are repeated. That is much more than zstd's window, so neither side gains by it. */
 const SAMPLE_MB = 50
+/** V8 compacts its heap once, about 30 s after the start. That would be 2 % of a core in a period of 10 s. */
+const SETTLE_MS = 35_000
 
 const random = (limit) => Math.floor(Math.random() * limit)
 
@@ -90,6 +92,7 @@ async function benchmark(lab, command, dir) {
   }
 
   await createService('steady', 'exec cat /in/fifo')
+  await clock.sleep(SETTLE_MS)
   await reportCpu('idle, retention off')
   shoal('swarm', 'update', '--log-retention', '7d', '--log-retention-size', '16g')
   await reportCpu('idle, retention on')
