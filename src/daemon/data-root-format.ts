@@ -12,9 +12,9 @@ export const FORMAT = 1
 
 /**
  * The oldest version to which an upgrade to this one can be rolled back: the previous release, or this version if it
- * raises `FORMAT`. 0.8.0 has no tag, so `npm run package` gives its commit this version.
+ * raises `FORMAT`. 0.9.0 has no tag, so `npm run package` gives its commit this version.
  */
-export const ROLLBACK_MIN = '0.8.0-dev.3445.g9b7e8f3'
+export const ROLLBACK_MIN = '0.9.0-dev.3772.g2f78e58'
 
 /** The content of the file `format` in the data root. */
 interface FormatFile {

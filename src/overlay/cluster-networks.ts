@@ -22,7 +22,7 @@ import { checkIpv6Mtu } from './mtu.js'
 import { PREDEFINED } from './network-validation.js'
 import type { ClusterView } from './probes/data-path-probes.js'
 import { SandboxProvisioner } from './sandbox-provisioner.js'
-import { type ForwardingPlan, forwardingPlan, ipv6RoutingPlan, keysFor, unroutedPlan } from './swarm/forwarding-plan.js'
+import { type ForwardingPlan, forwardingPlan, ipv6RoutingPlan, keysFor } from './swarm/forwarding-plan.js'
 import { NetworkMembership, type Self } from './swarm/membership.js'
 import { type Entry, ownAddresses, type SavedNetwork, savedAs, vnisOf } from './swarm/network-entry.js'
 import {
@@ -500,13 +500,8 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     if (e.record.ingress) return ingressPlan(state, peers, nodeId, locals, this.#provisioner.gateways)
     const segments = segmentsOf(state.network)
     const plan = forwardingPlan(state, segments, peers, nodeId, locals)
-    if (!e.sandbox?.layout.routesSubnets) return plan
-    const { routesIpv6 } = e.sandbox
-    return new Map([
-      ...plan,
-      ...(routesIpv6 ? ipv6RoutingPlan(state, segments, nodeId, locals) : []),
-      ...unroutedPlan(state, segments, members, { selfNodeId: nodeId, localAddresses: locals, routesIpv6 }),
-    ])
+    if (!e.sandbox?.layout.routesSubnets || !e.sandbox.routesIpv6) return plan
+    return new Map([...plan, ...ipv6RoutingPlan(state, segments, nodeId, locals)])
   }
 
   // ------------------------------------------------------------ the doctor

@@ -59,7 +59,7 @@ test.serial(
     const token = (await lab.cluster()).rootCa!.workerToken
     const old = IssueNodeCertificateRequest.create({ csr: (await newSigningRequest()).csr, token })
     await t.throwsAsync(callUnary(client, CA.IssueNodeCertificate, old, { deadlineMs: 20_000 }), {
-      message: /before 0\.8\.0, .* one minor version at a time/,
+      message: /before 0\.9\.0, .* one minor version at a time/,
     })
     t.is((await list(lab.managers[0]!, ObjectKind.KIND_NODE)).length, 1)
   },
@@ -104,16 +104,14 @@ test.serial('a node that has registered cannot cancel its join', async (t) => {
 })
 
 test.serial('a member that was downgraded gets no session, and so no peers', async (t) => {
-  const agent = await connect({ features: FEATURES.slice(0, FEATURES.indexOf('safe-defaults')) })
+  const agent = await connect({ features: FEATURES.slice(0, FEATURES.indexOf('checkout-records')) })
   t.regex((await until('it is refused', () => agent.error)).message, /before 0\.8\.0, .* or stop all daemons/)
   t.is(agent.members, null)
 })
 
-test.serial('the members say which nodes have routes between subnets', async (t) => {
-  const upgraded = await connect({})
-  const older = await connect({ features: FEATURES.filter((feature) => feature !== 'subnet-routes') })
-  t.true((await memberSeenBy(upgraded, upgraded)).hasSubnetRoutes)
-  t.false((await memberSeenBy(upgraded, older)).hasSubnetRoutes)
+test.serial('members have the flag without which a node of 0.9.0 routes nothing to them between subnets', async (t) => {
+  const agent = await connect({})
+  t.true((await memberSeenBy(agent, agent)).hasSubnetRoutes)
 })
 
 test.serial('a node behind NAT is known as such, is not dialed, and cannot be promoted', async (t) => {

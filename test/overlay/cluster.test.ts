@@ -66,19 +66,6 @@ async function checkSubnets(t: ExecutionContext, lab: Lab, hosts: readonly [Host
   t.regex(here, /^overlay packets get there and back, but .* another subnet$/)
   t.is(there, 'container far has no route to 10.0.2.0/29')
   t.is(await causes(b, true), '')
-
-  // A container on a node of the previous release would reply by its default route, so no request may reach it.
-  const mixed = membersOf(hosts)
-  mixed.members[1]!.hasSubnetRoutes = false
-  await a.service.applyMembers(mixed)
-  const farAddresses = ['10.0.3.3', 'fd00:3::4']
-  for (const to of farAddresses) {
-    t.is((await lab.knock(first.netns, to, 80)).error, 'TIMEOUT')
-    t.is((await lab.get(near.netns, to, 80)).error, null, 'from the same subnet')
-  }
-  t.is((await lab.get(first.netns, '10.0.3.2', 80)).error, null, 'on an upgraded node')
-  await a.service.applyMembers(membersOf(hosts))
-  for (const to of farAddresses) t.is((await lab.get(first.netns, to, 80)).error, null)
 }
 
 run('on an overlay network containers of three hosts reach each other, their services, and the outside', async (t) => {

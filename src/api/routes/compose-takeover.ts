@@ -11,7 +11,6 @@ import {
   type ComposeResources,
 } from '../../common/api/compose-host.js'
 import { conflict, isKind, ShoalError } from '../../common/index.js'
-import { PREVIOUS_RELEASE } from '../../common/rules/features.js'
 import { isSystemPath } from '../../common/rules/mount-paths.js'
 import { summarizeTree } from '../../common/rules/volume-source.js'
 import type { ContainerView } from '../../engine/index.js'
@@ -34,13 +33,6 @@ const RELEASE_POLL_INTERVAL_MS = 100
 
 /** Registers the nodes' routes. */
 export function registerComposeTakeover(app: FastifyInstance, m: ApiModules): void {
-  // Commands do not send their version, but only those before 0.6.0 begin a deploy with this request.
-  app.get('/shoal/stacks/:name/compose', () => {
-    throw conflict(
-      'commandTooOld',
-      `this shoal command is too old for the cluster: install ${PREVIOUS_RELEASE} or later`,
-    )
-  })
   app.get<P>('/shoal/node/compose/:name', ({ params }) => localResources(m, params.name))
 
   for (const [verb, change] of Object.entries({ stop, start, remove })) {

@@ -111,22 +111,10 @@ export interface StepJson {
   readonly Condition: ConditionJson | undefined
 }
 
-/** The response of `GET /shoal/stacks/NAME/capabilities`. All of it is supported. */
+/** The response of `GET /shoal/stacks/NAME/capabilities`, which the command of 0.9.0 requests. */
 export interface CapabilitiesJson {
-  /** Whether this manager accepts `Profiles` in the services of a `Manifest`. */
-  readonly ServiceProfiles?: boolean
-  readonly LargeDeployments: boolean
-  /** Whether a deployment may have `KeepsImage`, and its built images `NodeID`. */
-  readonly ProjectImages?: boolean
-  readonly CancelByID: boolean
-  /** Whether this manager knows the setting `rehearse` of a project. */
-  readonly RehearseSetting?: boolean
-  /** Whether this manager accepts `Origin` in a deployment's `Checkout`. */
-  readonly CheckoutOrigins?: boolean
-  /** Whether it accepts `CompletePaths` and `IncompletePaths` there. */
-  readonly CompletePaths?: boolean
-  /** Whether the managers can force a cancel. */
-  readonly ForcedCancel?: boolean
+  /** Whether this manager accepts `CompletePaths` and `IncompletePaths` in a deployment's `Checkout`. */
+  readonly CompletePaths: boolean
 }
 
 /** Returns the warning of a step whose service a forced cancel has not waited for. */

@@ -3,9 +3,7 @@
 
 import { conflict } from '../../common/index.js'
 import { type FeatureName, versionNeededFor } from '../../common/rules/features.js'
-import { isDeploying } from '../objects/stack.js'
 import type { ReadView } from '../objects/store-contract.js'
-import { isPartialCutover } from '../project-policy/cutover.js'
 
 interface StoredFeature {
   readonly feature: FeatureName
@@ -15,38 +13,7 @@ interface StoredFeature {
 }
 
 /** The features of this release that have stored state. */
-const STORED_FEATURES: readonly StoredFeature[] = [
-  {
-    feature: 'project-health-checks',
-    what: "the results of projects' health checks",
-    isInUse: (view) => view.list('service').some(({ hasBeenHealthy }) => hasBeenHealthy),
-  },
-  {
-    feature: 'checkout-records',
-    what: "the dates of projects' commits and the digests of their variables",
-    isInUse: (view) =>
-      view
-        .list('projectRecord')
-        .some(({ manifest }) => manifest?.gitCommitTime || manifest?.variables.some(({ valueDigest }) => valueDigest)),
-  },
-  {
-    feature: 'stack-env',
-    what: "the projects' stored variables",
-    isInUse: (view) => view.list('stackEnv').length > 0,
-  },
-  {
-    feature: 'migration-digests',
-    what: "the digests of projects' migrations",
-    isInUse: (view) => view.list('projectRecord').some(({ manifest }) => manifest?.code.length),
-  },
-  {
-    feature: 'partial-cutover',
-    what: 'the state of a rehearsed deploy',
-    isInUse: (view) =>
-      view.list('volume').some(({ standby }) => standby?.pendingCutoverId) ||
-      view.list('deployment').some((deployment) => isDeploying(deployment) && isPartialCutover(deployment)),
-  },
-]
+const STORED_FEATURES: readonly StoredFeature[] = []
 
 /**
  * Checks a node that is about to become a manager, by a join token or by promotion.

@@ -1,6 +1,6 @@
 import { ClusterMember, type Node, type WeightedPeer } from '#proto'
 import { isV6 } from '../../common/ip.js'
-import { dataPathAddressOf, dataPathKeysOf, hasFeature } from '../objects/index.js'
+import { dataPathAddressOf, dataPathKeysOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 
 /** The node's place in the data plane. A node that never registered has none. */
@@ -17,7 +17,8 @@ export function memberOf(node: Node | null): ClusterMember | null {
     answersProbes: node.description!.networkStatus?.answersProbes ?? false,
     dataPathKeys: dataPathKeysOf(node),
     isBehindNat,
-    hasSubnetRoutes: hasFeature(node, 'subnet-routes'),
+    // Without it, a node of 0.9.0 routes nothing to this one between subnets.
+    hasSubnetRoutes: true,
   })
 }
 

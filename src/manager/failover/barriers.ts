@@ -1,9 +1,8 @@
 // Decides which volumes have write barriers (docs/internals/barriers.md). Pure.
 import { BarrierTarget, FailoverRequest, type Volume } from '#proto'
 import { losslessLabel } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { possibleGateways } from '../gateway/gateway-nodes.js'
-import { directAddressOf, hasFeature, stackOf, usesGateway } from '../objects/index.js'
+import { directAddressOf, stackOf, usesGateway } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { isProjectData } from '../problems/projects.js'
 import { ConnectedServices, hostnames, listHomed, volumeName, writingServices } from '../volume-model/index.js'
@@ -23,12 +22,6 @@ export function barrierObstacle(view: ReadView, volume: Volume, connected = new 
     return 'no gateway serves its stack'
   const withoutLua = gateways.filter(({ description }) => description?.gateway?.lacksLua)
   return withoutLua.length > 0 ? `HAProxy lacks Lua on ${hostnames(withoutLua)}` : ''
-}
-
-/** Says which gateways let the ends of streams pass; "" if none does. A standby of their release does not know of that. */
-export function olderGatewayObstacle(view: ReadView): string {
-  const older = possibleGateways(view).filter((node) => !hasFeature(node, 'stream-barriers'))
-  return older.length > 0 ? `the gateway on ${hostnames(older)} needs ${versionNeededFor('stream-barriers')}` : ''
 }
 
 /** Returns the gateways whose responses wait for the volume's standby. There are none if it has no barriers. */

@@ -1,18 +1,10 @@
 // Decides what a failover of a volume loses. The forecast, `volume ls`, `check`, the deploy, `status` and the alert all
 // ask `expectedLoss` (docs/internals/barriers.md, "What is promised"). Pure.
 import type { GrantReport, Node, Volume } from '#proto'
-import { equal, isLostNode, managersSupport, usesGateway } from '../objects/index.js'
+import { equal, isLostNode } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
-import {
-  ConnectedServices,
-  hostnames,
-  type MemoryStore,
-  memoryStores,
-  stackServices,
-  standbyStatus,
-  writingServices,
-} from '../volume-model/index.js'
-import { barrierGatewayIds, barrierObstacle, olderGatewayObstacle, wantsBarriers } from './barriers.js'
+import { ConnectedServices, hostnames, type MemoryStore, memoryStores, standbyStatus } from '../volume-model/index.js'
+import { barrierGatewayIds, barrierObstacle, wantsBarriers } from './barriers.js'
 import { grantReport, reportedText } from './reports.js'
 
 /** Why a failover could lose a write that was acknowledged through a domain. */
@@ -71,12 +63,8 @@ export function losslessObstacle(view: ReadView, volume: Volume): string | null 
 }
 
 function* setupObstacles(view: ReadView, volume: Volume, connected: ConnectedServices): Iterable<LosslessObstacle> {
-  const cause = barrierObstacle(view, volume, connected) || olderGatewayObstacle(view)
+  const cause = barrierObstacle(view, volume, connected)
   if (cause) yield { type: 'setup', cause }
-  if (managersSupport(view, 'loss-forecast')) return
-  const domains = (find: typeof writingServices): number => find(view, volume).filter(usesGateway).length
-  if (domains(writingServices) > domains(stackServices))
-    yield { type: 'setup', cause: 'another stack reaches it, whose responses wait only when the upgrade is complete' }
 }
 
 function* evidenceObstacles(view: ReadView, volume: Volume, expired: GrantReport): Iterable<LosslessObstacle> {

@@ -16,7 +16,7 @@ import {
 } from '#proto'
 import { invalid } from '../../common/index.js'
 import { secretVariables } from '../../common/rules/secret-env.js'
-import { byCreation, desiredReplicas, isRunning, isWanted, managersSupport, networksOf } from '../objects/index.js'
+import { byCreation, desiredReplicas, isRunning, isWanted, networksOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { hasLocalData } from '../volume-model/index.js'
 
@@ -32,7 +32,7 @@ export function newOneOffTask(view: ReadView, service: Service, request: CreateO
   const container = containerOf(template.container!, request)
   const nodeId = requiredNode(view.tasksOfSlot(service.id, slot), container)
   const constraints = [...(template.placement?.constraints ?? []), ...(nodeId ? [`node.id==${nodeId}`] : [])]
-  const user = managersSupport(view, 'partial-cutover') ? (request.caller?.user ?? '') : ''
+  const user = request.caller?.user ?? ''
   return Task.create({
     id: request.taskId,
     oneOff: { serviceId: service.id, consoleSize: request.consoleSize, user },

@@ -2,7 +2,7 @@
 import { FirstStart, PortProtocol, type Service, StartupProbe, StartupWait, type Task } from '#proto'
 import { isOfProject } from '../../common/rules/listening.js'
 import { EPHEMERAL_PORT_MIN } from '../../common/rules/startup.js'
-import { isJob, managersSupport, stackOf } from '../objects/index.js'
+import { isJob, stackOf } from '../objects/index.js'
 import { closingDeployment, runsDataStore } from '../project-policy/index.js'
 import type { PlanView } from './service-draft.js'
 
@@ -32,6 +32,6 @@ function firstStartOf(view: PlanView, service: Service): FirstStart | null {
     protocol === PortProtocol.TCP && targetPort < EPHEMERAL_PORT_MIN ? targetPort : [],
   )
   const isDataStore = runsDataStore({ spec })
-  if ((ports.length === 0 && !isDataStore) || !managersSupport(view, 'project-health-checks')) return null
+  if (ports.length === 0 && !isDataStore) return null
   return FirstStart.create({ ports: [...new Set(ports)], isDataStore })
 }

@@ -33,7 +33,7 @@ export function* planService(input: {
     yield* planRemoval(draft, input.memory, tasksOfStack(service, view))
     return draft
   }
-  yield* recordHealthyTasks(draft, view)
+  yield* recordHealthyTasks(draft)
   yield* planHalts(draft)
   if (service.halt?.all) {
     yield* planReaping(draft, input.memory)

@@ -38,10 +38,6 @@ export function mustClosePorts(view: Pick<ReadView, 'list'>, { serviceAnnotation
   return stack !== '' && (closingDeployment(view, stack)?.project?.rehearsal?.hasSetting ?? false)
 }
 
-/** Whether the deployment has services that keep running in its cutover, or that start late. */
-export const isPartialCutover = ({ project }: Deployment): boolean =>
-  Boolean(project?.rehearsal?.keptServices.length || project?.rehearsal?.lateServices.length)
-
 /** Returns the names of the services that a deployment starts only when its stack opens, and then waits for. */
 export function lateServicesOf(deployment: Deployment | null): readonly string[] {
   const rehearsal = deployment?.project?.rehearsal

@@ -19,7 +19,7 @@ import {
   type VolumeReleases,
 } from '#proto'
 import { failoverMaxLossMs } from '../../common/index.js'
-import { equal, isDeploying, managersSupport, millis, runsOnce, stackRevisions } from '../objects/index.js'
+import { equal, isDeploying, millis, runsOnce, stackRevisions } from '../objects/index.js'
 import { hasDataOf } from '../project-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import { formerCopies, knownPoints, pointsOf, stackVolumes, VolumeIndex, volumeName } from '../volume-model/index.js'
@@ -106,12 +106,11 @@ function factsOf(view: ReadView, { id: stack, data, manifest }: ProjectRecord, n
   const next = deployment?.project?.manifest
   const [first] = data?.volumes ?? []
   const revision = stackRevisions(view).findLast((other) => other.stack === stack)
-  const listsServers = !deployment && managersSupport(view, 'migration-digests')
   return {
     ...{ view, stack, nowMs, manifest, completed, index: new VolumeIndex(view), restores: data?.restores ?? [] },
     deployMs: deployment ? millis(deployment.meta?.createdAt ?? null) : null,
     ran: completed.filter((job) => !job.jobStatus?.imported && !data?.jobRuns.includes(runKey(job))),
-    servers: listsServers ? services.filter((s) => !runsOnce(s.spec!) && hasStarted(view, s)) : [],
+    servers: deployment ? [] : services.filter((s) => !runsOnce(s.spec!) && hasStarted(view, s)),
     inherited: first ? presentRelease(first) : { jobs: revision?.completedJobs?.jobs ?? [], servers: [] },
     runOf: ({ spec }) => versionOf(spec!, codeOf(next, spec!) ? next : manifest),
   }

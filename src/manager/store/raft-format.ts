@@ -4,9 +4,9 @@ import { hasFeature, isManager, managersOf, managersSupport } from '../objects/n
 import type { ReadView } from '../objects/store-contract.js'
 
 /** The format of the previous release, which every manager reads. */
-const PREVIOUS_FORMAT = 4
+const PREVIOUS_FORMAT = 5
 /** The feature of each later format, the latest first. */
-const FORMATS: readonly (readonly [number, FeatureName])[] = [[5, 'raft-format-5']]
+const FORMATS: readonly (readonly [number, FeatureName])[] = [[6, 'raft-format-6']]
 
 /**
  * Returns the format that a member needs in this state: that of a release, once the leader may write what the versions before

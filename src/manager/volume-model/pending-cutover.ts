@@ -1,6 +1,5 @@
 // The standby that a cutover or a restore has not waited for (docs/internals/rehearsals.md, "The standby"). Pure.
 import type { Volume } from '#proto'
-import { hasFeature, managersSupport } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import { findVolume } from './lookup.js'
 import { standbyStatus } from './standby-state.js'
@@ -11,17 +10,9 @@ export function lacksDeployData(view: ReadView, volume: Volume): boolean {
   return id !== '' && standbyStatus(view, volume)?.cutoverId !== id
 }
 
-/** Whether the standby can be told to wait for new data. An older home would never tell it that it has that data. */
-export function canMarkStandby(view: ReadView, volume: Volume): boolean {
-  const home = view.get('node', volume.home)
-  return home !== null && managersSupport(view, 'partial-cutover') && hasFeature(home, 'partial-cutover')
-}
-
 /** Keeps a standby that has an earlier snapshot from taking over by itself, until it has the volume's present data. */
 export function requireDataOnStandby(tx: Transaction, name: string, deploymentId: string): void {
   const volume = findVolume(tx, name)
-  if (!volume || !standbyStatus(tx, volume)?.hasSnapshot || !canMarkStandby(tx, volume)) return
-  // An older standby would not ask for the data before its next interval.
-  if (hasFeature(tx.get('node', volume.standby!.nodeId)!, 'partial-cutover'))
-    tx.update('volume', { ...volume, standby: { ...volume.standby!, pendingCutoverId: deploymentId } })
+  if (!volume || !standbyStatus(tx, volume)?.hasSnapshot) return
+  tx.update('volume', { ...volume, standby: { ...volume.standby!, pendingCutoverId: deploymentId } })
 }

@@ -8,7 +8,7 @@ import {
   VolumeOrigin,
 } from '#proto'
 import { conflict, STANDBY_LABEL } from '../../common/index.js'
-import { hostnameOf, isLostNode, managersSupport, millis } from '../objects/index.js'
+import { hostnameOf, isLostNode, millis } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import {
   findVolume,
@@ -49,14 +49,12 @@ export function promoteStandby(
   for (const other of volume.move ? tx.list('volume') : [])
     if (other.move && other.move.id === volume.move?.id)
       saveVolume(tx, withMoveEnded(other, `volume ${volumeName(volume)} has failed over`, millis(tx.now)))
-  const canRecordStores = stores.length > 0 && managersSupport(tx, 'loss-forecast')
   const lastFailover = VolumeFailover.create({
     time: tx.now,
     fromHostname: volume.homeHostname,
     toHostname: hostnameOf(node),
-    // Without the stores, the bound would be read as one on all writes.
-    maxLossMs: maxLossMs === null || (stores.length > 0 && !canRecordStores) ? null : Math.ceil(maxLossMs),
-    ...(canRecordStores && {
+    maxLossMs: maxLossMs === null ? null : Math.ceil(maxLossMs),
+    ...(stores.length > 0 && {
       memoryStores: [...new Set(stores.map(({ name }) => name))],
       memoryDelayMs: memoryDelayMs(stores),
     }),

@@ -55,39 +55,6 @@ export function forwardingPlan(
   return planOf(entries)
 }
 
-/** No endpoint has it, so a VXLAN device drops the frames to it. */
-const UNASSIGNED_MAC = '02:00:00:00:00:00'
-
-/**
- * The entries that drop routed packets to the endpoints on nodes without subnet routes. Those would reply by their
- * default route, which is outside the network and its encryption. `routesIpv6`: the bridges have IPv6. Pure.
- */
-export function unroutedPlan(
-  state: NetworkState,
-  segments: readonly Segment[],
-  members: readonly ClusterMember[],
-  { selfNodeId, localAddresses, routesIpv6 }: LocalRouting,
-): ForwardingPlan {
-  const older = new Set(members.filter((m) => !m.hasSubnetRoutes && m.nodeId !== selfNodeId).map((m) => m.nodeId))
-  const segmentOf = segmentFinder(segments)
-  return planOf(
-    Object.values(state.endpoints).flatMap((e) => {
-      const addresses = older.has(e.nodeId) ? addressesOf(e) : []
-      const segment = addresses[0] && !localAddresses.has(addresses[0]) && segmentOf(addresses[0])
-      if (!segment) return []
-      return addresses
-        .filter((key) => routesIpv6 || !isV6(key))
-        .map((key): PlanEntry => ({ kind: 'neigh', dev: `br${segment.index}`, key, value: UNASSIGNED_MAC }))
-    }),
-  )
-}
-
-interface LocalRouting {
-  readonly selfNodeId: string
-  readonly localAddresses: ReadonlySet<string>
-  readonly routesIpv6: boolean
-}
-
 /**
  * The entries that route IPv6 between the segments. One IPv6 subnet spans those of IPv4, so each address has its own
  * route, and in the other segments it resolves to the gateway's MAC address. Pure.

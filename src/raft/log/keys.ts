@@ -16,7 +16,7 @@ export interface DataKey {
 }
 
 /** The latest format that this version reads. The formats differ only in what entries and snapshots may contain. */
-export const FORMAT_MAX = 5
+export const FORMAT_MAX = 6
 
 interface KeysFile {
   readonly format: number

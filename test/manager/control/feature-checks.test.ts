@@ -16,18 +16,18 @@ test('the command refuses a new label that tasks need for dockerd, but neither a
     message: /would ignore the label/,
   })
   await t.notThrowsAsync(checkLabelSupport(daemon('Engine', '28.0.0'), [{ spec: json, stored: json }]))
-  await t.notThrowsAsync(checkLabelSupport(daemon('shoald', '0.8.0'), [{ spec: json }]))
+  await t.notThrowsAsync(checkLabelSupport(daemon('shoald', '0.9.0'), [{ spec: json }]))
 })
 
 test('a feature of this release is refused while a manager has the previous one', async (t) => {
   const lab = await ControlLab.create()
-  t.true(managersSupport(lab.store.view(), 'migration-digests'))
+  t.true(managersSupport(lab.store.view(), 'raft-format-6'))
   await lab.node(
     { role: NodeRole.MANAGER },
-    { features: FEATURES.filter((name) => name !== 'migration-digests'), hostname: 'old' },
+    { features: FEATURES.filter((name) => name !== 'raft-format-6'), hostname: 'old' },
   )
-  t.false(managersSupport(lab.store.view(), 'migration-digests'))
-  t.throws(() => requireManagers(lab.store.view(), 'migration-digests', 'this'), {
-    message: 'this needs Shoal 0.9.0 or later on all managers: upgrade or demote old',
+  t.false(managersSupport(lab.store.view(), 'raft-format-6'))
+  t.throws(() => requireManagers(lab.store.view(), 'raft-format-6', 'this'), {
+    message: 'this needs Shoal 0.10.0 or later on all managers: upgrade or demote old',
   })
 })

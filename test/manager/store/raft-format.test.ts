@@ -24,10 +24,10 @@ function formatOf(
 }
 
 test("a member gets this release's format once all managers have it, and the upgrade is finalized", (t) => {
-  t.is(formatOf(1, [CURRENT, CURRENT]), 5)
-  t.is(formatOf(1, [CURRENT, CURRENT.filter((name) => name !== 'raft-format-5')]), 4)
-  t.is(formatOf(1, [CURRENT, null]), 4)
-  t.is(formatOf(2, [CURRENT, CURRENT], UnfinalizedUpgrade.create({ features: ['raft-format-4'] })), 4)
+  t.is(formatOf(1, [CURRENT, CURRENT]), 6)
+  t.is(formatOf(1, [CURRENT, CURRENT.filter((name) => name !== 'raft-format-6')]), 5)
+  t.is(formatOf(1, [CURRENT, null]), 5)
+  t.is(formatOf(2, [CURRENT, CURRENT], UnfinalizedUpgrade.create({ features: ['raft-format-5'] })), 5)
 })
 
 test('a member has the first format while the log from before its join is replayed', (t) => {

@@ -2,7 +2,6 @@
 import test, { type ExecutionContext } from 'ava'
 import { MoveVolumeRequest } from '#proto'
 import { losslessObstacle } from '../../../src/manager/failover/expected-loss.js'
-import { grantReport } from '../../../src/manager/failover/reports.js'
 import { isLostNode } from '../../../src/manager/objects/index.js'
 import { commitOccurrences } from '../../../src/manager/timeline/commit-occurrences.js'
 import { Snapshots } from './model/snapshots.js'
@@ -169,20 +168,6 @@ scenario(
     await sim.clock.sleep(40_000)
     t.false(await third.proxy.respond(targets, cutMs + 15_000))
     t.true(await third.proxy.respond(targets, cutMs + 21_000))
-  },
-)
-
-scenario(
-  "the leader calls no failover lossless with a gateway of the previous release, whatever the standby's evidence",
-  async (t, sim) => {
-    const { home } = pairOf(sim)
-    const third = sim.hosts.find((host) => ![home, pairOf(sim).standby].includes(host))!
-    third.missingFeatures.add('stream-barriers')
-    await third.restartDaemon()
-    await sim.clock.sleep(60_000)
-    t.regex(losslessObstacle(sim.view(), carts(sim))!, /^the gateway on m. needs Shoal/)
-    t.true(grantReport(sim.view(), carts(sim))!.barriers!.isReady)
-    t.deepEqual(await failsOver(sim, () => home.powerOff(50_000)), { isLossless: false, lost: 0 })
   },
 )
 

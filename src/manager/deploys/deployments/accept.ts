@@ -21,7 +21,7 @@ import {
 } from '../../../common/index.js'
 import { printable } from '../../../common/printable.js'
 import { isOfProject } from '../../../common/rules/listening.js'
-import { checkNewLabels, equal, requireManagers, runsOnce, stackOf, withPayloadIds } from '../../objects/index.js'
+import { checkNewLabels, equal, runsOnce, stackOf, withPayloadIds } from '../../objects/index.js'
 import { phaseNamed } from '../../project-policy/index.js'
 import { checkQuotas } from '../../quotas/index.js'
 import { isRestricted, requireStack } from '../../stack-policy/index.js'
@@ -193,11 +193,6 @@ function checkRequest(request: DeployRequest): void {
   services.forEach(visit)
 }
 
-/** Refuses what an older manager would drop or ignore. A follower checks that too, since the leader may be the older one. */
-export function requireFeatures(view: ReadView, { project }: DeployRequest): void {
-  if (project?.manifest?.code.length) requireManagers(view, 'migration-digests', 'Manifest.Code')
-}
-
 /** Makes all changes in a transaction that is not proposed. This is all that a dry run does. */
 export async function validateDeployment(
   { store, clock, writer }: DeploymentModules,
@@ -208,7 +203,6 @@ export async function validateDeployment(
   requireStack(caller, stack)
   checkRequest(request)
   const tx = store.dryRun()
-  requireFeatures(tx, request)
   requireNotClosed(tx, request)
   requireOpen(tx, stack)
   requireNoTakeover(tx, stack)

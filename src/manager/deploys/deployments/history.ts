@@ -41,7 +41,7 @@ import { revisionsOf, specsOf } from '../stacks/revisions.js'
 import { deployStepsOf, runningDeployment } from '../stacks/steps.js'
 import { haveSameDefinitions } from '../stacks/stored-spec.js'
 import { ImageUpdater } from '../updates/updater.js'
-import { checkId, requireFeatures, validateDeployment } from './accept.js'
+import { checkId, validateDeployment } from './accept.js'
 import { requireNotClosed } from './busy-stack.js'
 import { describeDataRollback } from './data-rollback.js'
 import { cancelDeployment } from './end.js'
@@ -158,8 +158,7 @@ export class StackHistory {
   async #submit(request: DeployRequest, isDryRun: boolean): Promise<DeployResponse> {
     const { link, clock } = this.modules
     const { stack, services, networks, secrets, configs } = request
-    const view = await this.#view()
-    requireFeatures(view, request)
+    await this.#view()
     const encoded = DeployRequest.encode(request)
     const resources = networks.length + secrets.length + configs.length
     const size = { services: services.length, resources, bytes: encoded.length }
@@ -258,16 +257,7 @@ export class StackHistory {
 
   async capabilities(): Promise<CapabilitiesJson> {
     await this.#view()
-    return {
-      ServiceProfiles: true,
-      LargeDeployments: true,
-      ProjectImages: true,
-      CancelByID: true,
-      CheckoutOrigins: true,
-      CompletePaths: true,
-      ForcedCancel: true,
-      RehearseSetting: true,
-    }
+    return { CompletePaths: true }
   }
 
   /** Returns a stack's deployments, oldest first. */

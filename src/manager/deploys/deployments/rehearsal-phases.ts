@@ -1,7 +1,7 @@
 // Runs the phases of rehearsed deployments (docs/internals/rehearsals.md).
 import { type Deployment, PhaseState, StopPreparation, type Volume } from '#proto'
 import { isKind, newObjectId, ShoalError } from '../../../common/index.js'
-import { equal, managersSupport } from '../../objects/index.js'
+import { equal } from '../../objects/index.js'
 import { activeCutover } from '../../project-policy/index.js'
 import type { ReadView, Store, Transaction } from '../../store/index.js'
 import { lacksDeployData } from '../../volume-model/index.js'
@@ -62,10 +62,8 @@ export async function prepareStop(modules: ProjectModules, deployment: Deploymen
       listeningServices,
       nonListeningServices,
       since: tx.now,
-      ...(managersSupport(tx, 'partial-cutover') && {
-        inboundServices: [...connections.inbound],
-        outboundServices: [...connections.outbound],
-      }),
+      inboundServices: [...connections.inbound],
+      outboundServices: [...connections.outbound],
     })
     return { state, message: '', project: { rehearsal: { ...project!.rehearsal!, preparation, probes } } }
   })

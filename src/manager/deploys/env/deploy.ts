@@ -2,7 +2,6 @@
 import { type DeployRequest, type ProjectDeployment, StackEnv } from '#proto'
 import type { CheckoutJson } from '../../../common/api/project-plan.js'
 import { conflict } from '../../../common/index.js'
-import { versionNeededFor } from '../../../common/rules/features.js'
 import { ENV_CHANGED_TEXT, variableList } from '../../../common/rules/stack-env.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { revisionsOf } from '../stacks/revisions.js'
@@ -36,8 +35,7 @@ export function checkEnvVersion(view: ReadView, { stack, project }: DeployReques
   if (!project?.checkout) return
   const { EnvVersion = 0 } = JSON.parse(project.checkout) as CheckoutJson
   if (EnvVersion === envOfDeploy(view, stack, project.copy?.source).version) return
-  const remedy = EnvVersion === 0 ? `run it again with ${versionNeededFor('stack-env')}` : 'run it again'
-  throw conflict('envChanged', `${ENV_CHANGED_TEXT} of stack ${stack}: ${remedy}`)
+  throw conflict('envChanged', `${ENV_CHANGED_TEXT} of stack ${stack}: run it again`)
 }
 
 /** Gives a user's copy the variables of its source. The copy of a rehearsal has finished specifications, and gets none. */

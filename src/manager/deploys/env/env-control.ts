@@ -6,7 +6,7 @@ import { requireStack } from '../../stack-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { type EnvOfDeploy, envOfDeploy } from './deploy.js'
 import { pendingNames } from './differences.js'
-import { checkUpdate, removeEnv, updateEnv } from './update.js'
+import { removeEnv, updateEnv } from './update.js'
 
 type Modules = Pick<ApiModules, 'store' | 'link' | 'authorise' | 'readBarrier'>
 
@@ -34,9 +34,8 @@ export class EnvControl {
     return { ...found, pending: found.env ? pendingNames(view, found.env) : [] }
   }
 
-  /** @throws invalid `badEnv`; conflict `envIncomplete`, `managersTooOld`; notFound `noSuchVariable`; forbidden */
-  async update(request: UpdateEnvRequest): Promise<UpdateEnvResponse> {
-    checkUpdate(await this.#currentView(), request)
+  /** @throws invalid `badEnv`; conflict `envIncomplete`; notFound `noSuchVariable`; forbidden */
+  update(request: UpdateEnvRequest): Promise<UpdateEnvResponse> {
     return this.#calls.call('UpdateEnv', request)
   }
 

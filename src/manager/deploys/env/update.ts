@@ -11,7 +11,7 @@ import {
   VARIABLE_NAME_RULE,
   variableList,
 } from '../../../common/rules/stack-env.js'
-import { equal, NAME_LENGTH_MAX, requireManagers } from '../../objects/index.js'
+import { equal, NAME_LENGTH_MAX } from '../../objects/index.js'
 import { requireStack } from '../../stack-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { copyOf } from '../projects/copy-record.js'
@@ -19,8 +19,8 @@ import { projectRecord } from '../projects/record.js'
 import { servicesOf } from '../stacks/steps.js'
 import { environmentNames, unconfirmedNames } from './differences.js'
 
-/** Checks what needs no transaction. Followers call it too, since the leader may be the older one. @throws */
-export function checkUpdate(view: ReadView, request: UpdateEnvRequest): void {
+/** Checks the names and sizes of the variables, and the caller's role. @throws invalid; forbidden */
+function checkUpdate(request: UpdateEnvRequest): void {
   const { stack, caller, entries, initialEntries, unsetNames, isImport } = request
   requireStack(caller, stack)
   if (!/^[a-z0-9][a-z0-9_-]*$/.test(stack) || stack.length > NAME_LENGTH_MAX)
@@ -43,13 +43,12 @@ export function checkUpdate(view: ReadView, request: UpdateEnvRequest): void {
     seen.add(name)
   }
   for (const some of [entries, initialEntries]) checkSize(stack, some)
-  requireManagers(view, 'stack-env', 'shoal env')
 }
 
 /** Sets and unsets the named variables, and keeps all others. @throws invalid; conflict; notFound */
 export function updateEnv(tx: Transaction, request: UpdateEnvRequest): UpdateEnvResponse {
   const { stack, caller, entries, unsetNames } = request
-  checkUpdate(tx, request)
+  checkUpdate(request)
   const stored = tx.get('stackEnv', stack)
   const named = new Set([...namesOf(entries), ...unsetNames])
   const initial = stored ? [] : request.initialEntries.filter(({ name }) => !named.has(name))

@@ -3,7 +3,7 @@ import type { DeployRequest, ProjectManifest } from '#proto'
 import { STACK_BUSY } from '../../../common/api/deployment.js'
 import type { CheckoutJson, DeployedCommit, VariableChange } from '../../../common/api/project-plan.js'
 import { conflict } from '../../../common/index.js'
-import { hasRollback, managersSupport } from '../../objects/index.js'
+import { hasRollback } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import { deployerText } from '../stacks/deployer-text.js'
 import { runningDeployment } from '../stacks/steps.js'
@@ -18,16 +18,15 @@ interface Input {
 /** Adds the commits of other checkouts and the changed variables to a plan, and stores what the next plan needs for that. */
 export function withCheckoutChanges(input: Input, plan: ProjectPlan): ProjectPlan {
   const { view, request, checkout } = input
-  const RecordsCheckout = managersSupport(view, 'checkout-records')
   const last = view.get('projectRecord', request.stack)?.manifest ?? null
   const json = {
     ...plan.json,
-    RecordsCheckout,
+    RecordsCheckout: true,
     DeployedCommits: deployedCommits(input),
     ChangedVariables: last ? changedVariables(last, checkout) : [],
   }
   const manifest = plan.deployment?.manifest
-  if (!manifest || !RecordsCheckout) return { ...plan, json }
+  if (!manifest) return { ...plan, json }
   const digests = new Map([
     // A deploy of some services, or without a profile, keeps the variables of the others.
     ...(last?.variables ?? []).map(({ name, valueDigest }) => [name, valueDigest] as const),

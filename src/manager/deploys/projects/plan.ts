@@ -15,7 +15,6 @@ import type { PhaseName, PlanJson, Removal } from '../../../common/api/project-p
 import { standbyIntervalMs } from '../../../common/index.js'
 import { hasRehearseSetting } from '../../../common/rules/rehearse-setting.js'
 import { selectedNodes } from '../../gateway/gateway-nodes.js'
-import { managersSupport } from '../../objects/index.js'
 import type { ObservedService } from '../../releases/index.js'
 import { withCodeDigests } from '../../releases/index.js'
 import type { ReadView } from '../../store/index.js'
@@ -123,7 +122,7 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
       Phases: phases,
       Kept: context.kept,
       Warnings: context.warnings,
-      ComparesMigrations: hasRehearseSetting(input.manifest) && managersSupport(view, 'migration-digests'),
+      ComparesMigrations: hasRehearseSetting(input.manifest),
     },
     deployment: ProjectDeployment.create({
       manifest: withOtherServices(context, {

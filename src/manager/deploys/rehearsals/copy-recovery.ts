@@ -1,7 +1,7 @@
 // Has a database's present version recover the files on a rehearsal's copy (docs/internals/rehearsals.md, "The copy"). Pure.
 import type { ServiceSpec } from '#proto'
 import { storeOfDirectory, storeOfImage } from '../../../common/rules/data-stores.js'
-import { managersSupport, runsOnce } from '../../objects/index.js'
+import { runsOnce } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import { mountsOf } from '../projects/record.js'
 import { nameOf } from '../stacks/steps.js'
@@ -15,7 +15,7 @@ export function withRecovery(view: ReadView, spec: ServiceSpec): ServiceSpec {
   const present = view.byName('service', nameOf(spec))?.spec
   const earlier = present?.task?.container
   if (!container?.host?.compose || !earlier || earlier.image === container.image) return spec
-  if (runsOnce(spec) || !needsCleanShutdown(present) || !managersSupport(view, 'copy-recovery')) return spec
+  if (runsOnce(spec) || !needsCleanShutdown(present)) return spec
   const { image, command, args, user, env, stopSignal } = earlier
   const compose = { ...container.host.compose, recovery: { image, command, args, user, env, stopSignal } }
   return { ...spec, task: { ...spec.task!, container: { ...container, host: { ...container.host, compose } } } }

@@ -2,7 +2,7 @@
 import { type DeploymentStep, MountType, type Rehearsal, type ServiceSpec, StepAction } from '#proto'
 import { isCacheOrQueue, isSqlDatabase, REDIS, storeOfImage } from '../../../common/rules/data-stores.js'
 import { relaxesCommits } from '../../../common/rules/store-settings.js'
-import { managersSupport, runsOnce } from '../../objects/index.js'
+import { runsOnce } from '../../objects/index.js'
 import { isReachable, isStopped, type OrderedService, projectOrder, runsDataStore } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { mountsOf } from '../projects/record.js'
@@ -27,10 +27,8 @@ type CutoverServices = TunnelPlan & Pick<Rehearsal, 'keptServices' | 'lateServic
 
 /** Returns the services that keep running, those that start late, and the tunnels. All others stop, and start before the stack opens. */
 export function planCutoverServices(view: ReadView, input: CutoverInput): CutoverServices {
-  const isPartial = managersSupport(view, 'partial-cutover')
   const candidates = input.specs.filter(
     (spec) =>
-      isPartial &&
       !runsOnce(spec) &&
       !spec.schedule?.cron &&
       !isReachable({ spec }) &&

@@ -29,7 +29,6 @@ import { activeCutover, deploymentPart, hasSameCopies } from '../../project-poli
 import type { ReadView, Transaction } from '../../store/index.js'
 import {
   awaitsPointReport,
-  canMarkStandby,
   isHomeWorking,
   memberNames,
   pointReport,
@@ -237,24 +236,19 @@ function awaitStandbys(tx: Transaction, deployment: Deployment, elapsedMs: numbe
     const status = standbyStatus(tx, volume)
     return status?.hasSnapshot && status.cutoverId !== id
   })
-  const canMark = (volume: Volume): boolean => canMarkStandby(tx, volume)
-  const isGivenUp = (volume: Volume): boolean => {
-    if (!isHomeWorking(index, volume)) return false
-    const [isDown, isLate] = [isLostNode(tx.get('node', volume.standby!.nodeId)), elapsedMs > STANDBY_TIMEOUT_MS]
-    if (canMark(volume)) return isForced || isDown || isLate
-    return isForced || (isLate && (isDown || standbyStatus(tx, volume)!.error !== ''))
-  }
+  const isGivenUp = (volume: Volume): boolean =>
+    isHomeWorking(index, volume) &&
+    (isForced || isLostNode(tx.get('node', volume.standby!.nodeId)) || elapsedMs > STANDBY_TIMEOUT_MS)
   const names = behind.map(volumeName).join(', ')
   if (!behind.every(isGivenUp))
     return withPhase(deployment, 'release', { message: `Waiting until the standby of ${names} has the new data` })
-  const marked = new Set(behind.filter(canMark).map((volume) => volume.id))
+  const marked = new Set(behind.map((volume) => volume.id))
   for (const volume of volumesOf(tx, deployment)) {
     const standby = volume.standby && { ...volume.standby, pendingCutoverId: marked.has(volume.id) ? id : '' }
     tx.update('volume', { ...volume, standby, cutover: null })
   }
-  const limit = marked.size > 0 ? '. Until it has the new data, it does not take over by itself' : ''
   const message = names
-    ? `Released the requests, although the standby of ${names} still has the data from before the deploy${limit}: see \`shoal status\``
+    ? `Released the requests, although the standby of ${names} still has the data from before the deploy. Until it has the new data, it does not take over by itself: see \`shoal status\``
     : 'Released the requests'
   const next = withPhase(deployment, 'release', { state: PHASE_SUCCEEDED, message })
   return withState(tx, next, CutoverState.CUTOVER_RELEASED)

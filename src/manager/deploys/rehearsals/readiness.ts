@@ -108,7 +108,7 @@ export class ReadinessWait {
     const unready = tasks.find((task) => isUnready(task) && waitedMs >= task.monitor! / NANOS_PER_MS)
     if (unready && !mustComplete) return failed(`a task does not stay healthy: it is ${errorOf(unready)}`)
 
-    if (tasks.length > 0 && (await (mustComplete ? this.#keepsListening(name, tasks) : this.#areReady(name, tasks)))) {
+    if (tasks.length > 0 && (mustComplete ? await this.#keepsListening(name, tasks) : tasks.every(isReady))) {
       state.readyMs = clock.monotonic()
       return goal === 'ready' || tasks.every(isStable) ? 'done' : 'waiting'
     }
@@ -124,15 +124,6 @@ export class ReadinessWait {
     const latestMs = clusterMs(this.modules.store.now()) - OTHER_PORTS_WAIT_MS[PortRequirement.PORTS_PREFERRED]
     const hasListened = ({ status }: Task): boolean => (status?.startup?.listeningSinceMs || Infinity) <= latestMs
     return tasks.every(hasListened) && this.#hasOpenPort(name)
-  }
-
-  /** Whether the tasks are ready. A node of 0.8.0 says so after five minutes without a required port. */
-  async #areReady(name: string, tasks: readonly Task[]): Promise<boolean> {
-    const lacksPort = (task: Task): boolean => {
-      const { hasHealthCheck, ports } = task.status!.startup ?? {}
-      return this.options.goal === 'ready' && requiredPorts(task).length > 0 && !hasHealthCheck && ports?.length === 0
-    }
-    return tasks.every(isReady) && (!tasks.some(lacksPort) || this.#hasOpenPort(name))
   }
 
   async #hasOpenPort(name: string): Promise<boolean> {

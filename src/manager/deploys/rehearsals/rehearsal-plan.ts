@@ -5,7 +5,6 @@ import type { PlanWarning, WarningCode } from '../../../common/api/project-plan.
 import { gapText, type UpdateGapKind } from '../../../common/api/update-safety.js'
 import { conflict } from '../../../common/index.js'
 import { hasRehearseSetting } from '../../../common/rules/rehearse-setting.js'
-import { managersSupport } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import type { MeasuredMemory } from '../../usage/index.js'
 import { planData } from '../copies/data-plan.js'
@@ -128,9 +127,7 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
       rehearsal: Rehearsal.create({
         restoreObstacle: obstacle,
         hasSetting,
-        outsideDatabases: managersSupport(view, 'migration-digests')
-          ? [...new Set(externalDatabases(specs).map(({ host }) => host))]
-          : [],
+        outsideDatabases: [...new Set(externalDatabases(specs).map(({ host }) => host))],
         deferredServices,
         outboundServices,
         keptServices,

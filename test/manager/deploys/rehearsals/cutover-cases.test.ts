@@ -348,7 +348,6 @@ testTable(
     'the second has no data at all': ['released', standbys({ hasSnapshot: false })],
     'the second is behind': ['syncing', standbys({ cutoverId: 'earlier' })],
     'it is slow': ['released', standbys({}), LATE],
-    'it is slow, and its home is older': ['syncing', standbys({}), LATE, s.lacks('w2', 'partial-cutover')],
     'its node is down': ['released', standbys({}), s.down('w3')],
     'it has just failed': ['syncing', standbys({ error: 'no space' })],
     'it keeps failing': ['released', standbys({ error: 'no space' }), LATE],

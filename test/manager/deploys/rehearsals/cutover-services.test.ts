@@ -66,7 +66,6 @@ testTable(
     'an unknown server beside a database': ['kept db', postgres(), service('api', 'listens')],
     'an unknown server without a database': ['kept api', service('api', 'listens')],
     'that server calls out': ['outbound api', service('api', 'listens outbound called')],
-    'a manager is older': ['', postgres(), service('worker', 'silent'), s.node('m2'), s.lacks('m2', 'partial-cutover')],
   },
 )
 

@@ -147,7 +147,6 @@ testTable(
     'the same image': [['next', 1], database('next', '/var/lib/mysql')],
     'a client': [['next', 1], database('mysql:8', '/dumps', 'MYSQL_HOST=db')],
     PostgreSQL: [['next', 1], database('postgres:17')],
-    'a manager is older': [['next', 1], database('mysql:8'), s.node('m2'), s.lacks('m2', 'copy-recovery')],
   },
 )
 

@@ -1,8 +1,6 @@
 // Projects whose variables are stored in the cluster (docs/reference/env.md).
 import { DeployRequest, ProjectManifest, ProjectRequest } from '#proto'
-import { FEATURES } from '../../../../src/common/rules/features.js'
 import { checkEnvVersion } from '../../../../src/manager/deploys/env/deploy.js'
-import { requireStoredFeatures } from '../../../../src/manager/derived-state/stored-features.js'
 import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'
 import type { Simulation } from '../simulation.js'
@@ -148,10 +146,10 @@ testOn('m1', 'a deploy that has not read the present variables never starts', as
   }
   t.deepEqual([envOf(sim, 'shop_db'), await due(bob)], [['DB_PASSWORD=second'], undefined])
 
-  // The command of 0.8.0 sends no version.
+  // A request without a version has read no variables.
   const project = ProjectRequest.create({ manifest: ProjectManifest.create(), checkout: '{}' })
   t.throws(() => checkEnvVersion(sim.view(), DeployRequest.create({ stack: 'shop', project })), {
-    message: /has not read the present stored variables of stack shop: run it again with Shoal 0.9.0/,
+    message: /has not read the present stored variables of stack shop: run it again/,
   })
 })
 
@@ -216,26 +214,4 @@ testOn('m1 w1', 'each stack has its own variables, and only --copy-of copies the
   t.regex(await ci.succeed('deploy --rehearse'), /Rehearse the new revision on a sealed copy/)
   t.deepEqual(envOf(sim, 'shop_web'), ['BANNER=welcome', 'MAIL_KEY=live', 'PASSWORD=second'])
   t.deepEqual([[...seen], await due(ci)], [['shop'], undefined])
-})
-
-testOn('m1 m2 m3', 'no variable is stored while a manager would drop it', async (t, sim) => {
-  const ann = checkout(sim, 'ann', { '.env': ENV })
-  const older = FEATURES.filter((name) => name !== 'stack-env')
-  const report = async (features: readonly string[]): Promise<void> => {
-    const host = sim.host('m3')!
-    host.describe({ features: [...features] })
-    await sim.until(
-      'the leader knows',
-      () => sim.view().get('node', host.nodeId)!.description!.features.length === features.length,
-    )
-  }
-  await report(older)
-  t.regex(await refusal(ann, 'env import .env'), /needs Shoal 0.9.0 or later on all managers: upgrade or demote m3/)
-  await ann.succeed('deploy')
-  await report(FEATURES)
-  await ann.succeed('env import .env')
-  t.is(await due(ann), undefined, 'the services have these values')
-  t.throws(() => requireStoredFeatures(sim.view(), 'm4', older), {
-    message: /would drop the projects' stored variables/,
-  })
 })
