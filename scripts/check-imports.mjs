@@ -3,6 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { commonToolErrors, folderLevelErrors, managerDrawingErrors } from './folder-levels.mjs'
+import { managerPartErrors } from './manager-parts.mjs'
 
 const filesOf = (dir) => readdirSync(dir, { recursive: true, encoding: 'utf8' }).map((f) => join(dir, f))
 const all = filesOf('src')
@@ -32,5 +33,7 @@ for (const file of all.filter((f) => /\.(c?ts|tsx)$/.test(f))) {
 }
 wrong.push(...folderLevelErrors(imports), ...commonToolErrors(imports))
 wrong.push(...managerDrawingErrors(imports, readFileSync('docs/architecture.md', 'utf8')))
+const upwardImports = readFileSync('scripts/upward-imports.txt', 'utf8').match(/^[^#\s]\S*/gm) ?? []
+wrong.push(...managerPartErrors(imports, upwardImports))
 if (wrong.length > 0) console.error(wrong.join('\n'))
 process.exit(wrong.length > 0 ? 1 : 0)

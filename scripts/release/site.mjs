@@ -111,7 +111,7 @@ export function publish({ out, site, signer, artifacts }) {
     `Types: deb\nURIs: ${site}\nSuites: ${SUITE}\nComponents: main\nSigned-By: /usr/share/keyrings/shoal.gpg\n`,
   )
   writeAptIndex(out, signer)
-  return [...releases.keys()]
+  return [...releases.keys()].sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
 }
 
 /** Earlier releases are signed again, so they must still be what they were. */

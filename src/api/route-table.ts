@@ -214,7 +214,6 @@ const FOR_DEPLOYERS: Rules = {
     target: writtenVolumeInPath,
     audit: { action: 'volume source commit', flags: bodyFlags('Replaces') },
   },
-  'GET /shoal/stacks/:name/compose': { target: stackInPath },
   'POST /shoal/stacks/:name/volumes': { target: stackInPath, audit: { action: 'stack volumes create' } },
   'DELETE /shoal/stacks/:name/copy': { target: stackInPath, audit: { action: 'stack copy remove' } },
   'DELETE /shoal/stacks/:name/volumes': { target: stackInPath, audit: { action: 'stack volumes remove' } },

@@ -4,7 +4,7 @@ import { type Clock, unimplemented } from '../common/index.js'
 import { FEATURES } from '../common/rules/features.js'
 import { USAGE_INTERVAL_MS, USAGE_REPORT_TASKS_MAX } from '../common/rules/usage.js'
 import type { Executor, TaskController } from '../worker/contract.js'
-import { issuerOf, nodePlatform } from '../worker/executor/node-description.js'
+import { nodePlatform } from '../worker/executor/node-description.js'
 import { timestampOf } from '../worker/tasks/index.js'
 
 /** The engine label of simulated workers. */
@@ -39,7 +39,6 @@ export class SimulatedExecutor implements Executor {
   async describe(): Promise<NodeDescription> {
     const ca = this.node.ca()
     if (this.#description?.ca === ca) return this.#description.value
-    const issuer = issuerOf(ca)
     const value = NodeDescription.create({
       hostname: this.node.hostname,
       platform: nodePlatform(),
@@ -49,8 +48,6 @@ export class SimulatedExecutor implements Executor {
       // A simulated node has no log files.
       features: FEATURES.filter((feature) => feature !== 'log-retention'),
       trustRoot: Buffer.from(ca),
-      certIssuerSubject: issuer.subject,
-      certIssuerPublicKey: issuer.publicKey,
       dataPathAddress: this.node.address,
     })
     this.#description = { ca, value }

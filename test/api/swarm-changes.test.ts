@@ -46,7 +46,7 @@ test('the entry of an update has no key, password or value of a label', (t) => {
 test('the issuer is a DER name, and the same for the swarm and for a node that has reported it as text', async (t) => {
   const cert = Buffer.from((await createRoot(Date.now())).cert)
   const infoOf = (trustRoot: Buffer) => {
-    const description = NodeDescription.create({ trustRoot, certIssuerSubject: Buffer.from('CN=swarm-ca') })
+    const description = NodeDescription.create({ trustRoot })
     return nodeJson(Node.create({ description })).Description.TLSInfo
   }
   // What dockerd shows for its own root.

@@ -24,8 +24,8 @@ test.serial('a node without systemd is skipped by a reboot, and an upgrade waits
     run(1, 'reboot nobody', /node nobody not found/),
     run(
       0,
-      'upgrade --dry-run 0.9.0',
-      /-> 0\.9\.0 \(manual\) .*systemd.*: install 0\.9\.0 on it by hand\nWould upgrade 1 node\.(?! The packages)/,
+      'upgrade --dry-run 0.11.0',
+      /-> 0\.11\.0 \(manual\) .*systemd.*: install 0\.11\.0 on it by hand\nWould upgrade 1 node\.(?! The packages)/,
     ),
     run(1, 'update --reboot-schedule weekly', /schedule "weekly": give minute, hour/),
   ])
@@ -33,11 +33,11 @@ test.serial('a node without systemd is skipped by a reboot, and an upgrade waits
 
   await run(0, 'update --reboot-schedule @weekly', /Swarm updated/)
   await ok(m1, 'swarm', 'update', '--task-history-limit', '4')
-  await run(0, 'upgrade --detach 0.9.0', /The upgrade is in progress/)
+  await run(0, 'upgrade --detach 0.11.0', /The upgrade is in progress/)
   await run(
     0,
     'maintenance',
-    /^shoal swarm upgrade 0\.9\.0: running\n.*\n.* manual .*can be rolled back.*Next scheduled reboot/s,
+    /^shoal swarm upgrade 0\.11\.0: running\n.*\n.* manual .*can be rolled back.*Next scheduled reboot/s,
   )
   await run(0, 'upgrade --cancel', /^The upgrade is cancelled/)
   await run(1, 'upgrade --rollback', /there is no upgrade to roll back/)

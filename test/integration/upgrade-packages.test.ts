@@ -22,7 +22,7 @@ function buildPackage(dir: string, name: string): string {
   writeFileSync(join(tree, 'content'), randomBytes(8_000_000))
   writeFileSync(
     join(tree, 'DEBIAN/control'),
-    `Package: ${name}\nVersion: 0.9.0~rc.1\nArchitecture: ${process.arch === 'x64' ? 'amd64' : process.arch}\nMaintainer: Test <root@localhost>\nDescription: test\n`,
+    `Package: ${name}\nVersion: 0.11.0~rc.1\nArchitecture: ${process.arch === 'x64' ? 'amd64' : process.arch}\nMaintainer: Test <root@localhost>\nDescription: test\n`,
   )
   execFileSync('dpkg-deb', ['-Znone', '--build', tree])
   return `${tree}.deb`
@@ -67,8 +67,8 @@ test.serial('only a complete package of Shoal is stored and copied, and the audi
   const [response] = await once(put().end(Buffer.from(content).fill(0, 100_000, 100_100)), 'response')
   t.regex(await text(response), /does not have the digest/)
 
-  await upgrade(0, [file, '--dry-run'], /^Uploading .*-> 0\.9\.0-rc\.1 .*Would upgrade 2 nodes/s)
-  await upgrade(1, [file, '0.8.9'], /has version 0\.9\.0-rc\.1, not 0\.8\.9/)
+  await upgrade(0, [file, '--dry-run'], /^Uploading .*-> 0\.11\.0-rc\.1 .*Would upgrade 2 nodes/s)
+  await upgrade(1, [file, '0.10.9'], /has version 0\.11\.0-rc\.1, not 0\.10\.9/)
 
   // A lab's nodes are upgraded by hand, so the command copies nothing to them.
   const nodeId = (await ok(w1, 'info', '--format', '{{.Swarm.NodeID}}')).trim()

@@ -30,7 +30,6 @@ export function raftManagersJson(managers: readonly InspectedManager[], hostname
   const views = managers.flatMap(({ result }) => (result instanceof ShoalError ? [] : result))
   const term = Math.max(0, ...views.map((view) => view.term))
   const current = views.filter((view) => view.term === term)
-  const leaderId = current.find((view) => view.leader)?.leader?.nodeId
   const followers = current.flatMap((view) => view.followers)
   return managers
     .map(({ member: { nodeId, address, learner }, result }): RaftManagerJson => {
@@ -46,14 +45,7 @@ export function raftManagersJson(managers: readonly InspectedManager[], hostname
         const leader = result.leader && { Leader: hostnameOf(result.leader.nodeId) }
         return { ...known, State: 'up', ...raftStatusJson(result), ...leader }
       }
-      if (result.kind !== 'unimplemented') return { ...known, State: 'unreachable', Error: reasonOf(result) }
-      const role = nodeId === leaderId ? 'leader' : follower?.isReachable && 'follower'
-      return {
-        ...known,
-        State: 'up',
-        ...(role && leaderId && { Role: role, Term: term, Leader: hostnameOf(leaderId) }),
-        Error: 'it needs Shoal 0.9.0 or later to report its indexes and its log',
-      }
+      return { ...known, State: 'unreachable', Error: reasonOf(result) }
     })
     .sort((a, b) => a.Hostname.localeCompare(b.Hostname, 'en', { numeric: true }))
 }

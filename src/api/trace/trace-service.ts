@@ -116,7 +116,7 @@ async function traceNetwork(
     } catch (caught) {
       signal.throwIfAborted()
       fail(
-        `cannot send from node ${hostnameOf(source.node)}: ${reasonOf(caught)}`,
+        `cannot send from node ${hostnameOf(source.node)}: ${ShoalError.from(caught).message}`,
         'see shoal status, or use another --node',
       )
     }
@@ -136,10 +136,4 @@ async function probeFrom(
   if (node.status?.state === NodeState.NODE_DOWN) throw unavailable('nodeDown', 'it is down')
   const timeouts = { connectTimeoutMs: CONNECT_TIMEOUT_MS, responseTimeoutMs: RESPONSE_TIMEOUT_MS }
   return postToNode(m, { nodeId: node.id, path: NODE_PROBE_PATH, body, ...timeouts }, signal)
-}
-
-/** An older node refuses the route to managers, or does not find it. */
-function reasonOf(caught: unknown): string {
-  const { message, fields } = ShoalError.from(caught)
-  return fields.status === 403 || fields.status === 404 ? 'it needs Shoal 0.9.0 or later' : message
 }

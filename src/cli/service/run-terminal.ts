@@ -9,7 +9,7 @@ import { type AttachedStreams, proxySignals, streamTerminal } from '../streams.j
 /** The keys that the engine takes out of a terminal's input. */
 const DETACH_KEYS = 'ctrl-p,ctrl-q'
 
-/** How long the container's node may take to confirm a signal, in ms. A node before 0.9.0 never does. */
+/** How long the container's node may take to confirm a signal, in ms. */
 const SIGNAL_TIMEOUT_MS = 10_000
 
 const LOST: RunResult = {

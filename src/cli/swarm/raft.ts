@@ -23,11 +23,6 @@ export function registerRaft(parent: Command, cli: Cli): void {
       if (node === '') throw new Exit(1, '--node is empty: name a manager')
       const raft = await (await cli.api()).get<RaftJson>(RAFT_PATH, { tail, ...(node && { node }) })
       printDocument(cli, raft, format, raftText)
-      if (!raft.Managers)
-        throw new Exit(
-          1,
-          'this manager reports only itself: for the others and the log, use one with Shoal 0.9.0 or later',
-        )
       if (node && !raft.Log) throw new Exit(1, `manager ${node} has not sent its log`)
     })
 }

@@ -377,7 +377,7 @@ export interface PlanJson {
     /** Whether published ports are closed until the checks have passed, and the services that start only then. */
     readonly ClosesPorts?: boolean
     readonly DeferredServices?: readonly string[]
-    /** The services that keep running, and those that are rehearsed and start when the stack opens. Absent before 0.9.0. */
+    /** The services that keep running, and those that are rehearsed and start when the stack opens. */
     readonly KeptServices?: readonly string[]
     readonly LateServices?: readonly string[]
   }

@@ -63,7 +63,7 @@ export interface ContainerPorts {
   /** The TCP ports on which it listens, other than on loopback. */
   readonly Ports: readonly number[]
   readonly HasHealthCheck: boolean
-  /** The paths of the Unix sockets on which it listens. Absent before 0.9.0. */
+  /** The paths of the Unix sockets on which it listens. */
   readonly UnixSockets?: readonly string[]
 }
 

@@ -97,7 +97,7 @@ const routingProblem = (n: ExpectedNetwork, peer: ClusterMember): NetworkProblem
     peer: peer.hostname,
     peerId: peer.nodeId,
     cause: 'overlay packets get there and back, but its containers do not answer those of another subnet',
-    remedy: `upgrade ${peer.hostname} if it runs Shoal 0.8.0 or earlier; otherwise ${REPAIR_HINT}`,
+    remedy: REPAIR_HINT,
   })
 
 /** `bytes`: the largest packet of containers that passes. */

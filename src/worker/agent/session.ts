@@ -185,8 +185,6 @@ export class AgentSession {
         instanceId: memory.instanceId,
         isReachable,
         acceptsParts: true,
-        acceptsMemberChanges: true,
-        acceptsBeatAcks: true,
         membersDigest: memory.members.digest,
         awaitsAssignments: memory.awaitsAssignments,
       })

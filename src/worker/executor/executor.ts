@@ -22,7 +22,7 @@ import { TASK_LABEL } from '../task-label.js'
 import { UsageSampler } from '../usage/index.js'
 import { ContainerController, type RequestContainer } from './controller.js'
 import { removeInitContainer } from './lifecycle-hooks.js'
-import { issuerOf, nodePlatform, publicInterfaceAddresses } from './node-description.js'
+import { nodePlatform, publicInterfaceAddresses } from './node-description.js'
 import { machineResources, type NodeResources } from './node-resources.js'
 import { Pruner, type PrunerModules } from './pruner.js'
 import { gpusOf } from './task-devices.js'
@@ -72,7 +72,6 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
   const taskIds = (): string[] => m.engine.containers.list().flatMap((c) => c.config.Labels?.[TASK_LABEL] ?? [])
   const describe = async (): Promise<NodeDescription> => {
     const membership = m.membership()
-    const issuer = membership ? issuerOf(membership.ca) : null
     const [logDrivers, volumeDrivers] = await Promise.all([m.engine.logDrivers(), m.engine.volumes.drivers()])
     const cdi = await m.engine.devices()
     return {
@@ -97,8 +96,6 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
         ...volumeDrivers.map((name) => ({ type: 'Volume', name })),
       ],
       trustRoot: Buffer.from(membership?.ca ?? ''),
-      certIssuerSubject: issuer?.subject ?? new Uint8Array(0),
-      certIssuerPublicKey: issuer?.publicKey ?? new Uint8Array(0),
       dataPathAddress: membership?.dataPathAddress ?? '',
       cleaned: cleaner.cleaned,
       dataPathKeys: membership ? await m.engine.networks.dataPathKeys() : [],

@@ -48,7 +48,7 @@ const FOR_DEPLOYERS = [
   ...withMethod('GET', '/shoal/stacks/:name/image/volumes /shoal/stacks/:name/nodes /shoal/stacks/:name/files'),
   'POST /shoal/stacks/:name/files',
   ...withMethod('POST', '/shoal/services/:id/forward /shoal/services/:id/run'),
-  ...withMethod('GET', '/shoal/stacks/:name/compose /shoal/volumes/:name/source'),
+  ...withMethod('GET', '/shoal/volumes/:name/source'),
   ...withMethod('POST', '/shoal/stacks/:name/volumes /shoal/volumes/:name/source/:id/commit'),
   'PUT /shoal/volumes/:name/source/:id',
   'POST /shoal/backups/verify',

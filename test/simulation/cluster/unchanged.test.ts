@@ -1,7 +1,7 @@
 // Rule 2 of docs/internals/barriers.md: an unchanged volume needs no snapshot, and the others are limited.
 import test, { type ExecutionContext } from 'ava'
 import { losslessObstacle } from '../../../src/manager/failover/expected-loss.js'
-import { SNAPSHOT_BURST, SNAPSHOT_SPACING_MS } from '../../../src/worker/volumes/standby/spacing.js'
+import { SNAPSHOT_BURST } from '../../../src/worker/volumes/standby/spacing.js'
 import { Snapshots } from './model/snapshots.js'
 import { simulate } from './run.js'
 import type { Simulation } from './simulation.js'
@@ -83,16 +83,4 @@ scenario('the standby of an unchanged volume grows with it', async (t, sim) => {
   await setLabel(sim, 'shoal.size', '3G')
   t.is((await observe(sim, 30_000)).sent, 0)
   t.is(sim.files.get('volume.img', true, directory).sizeBytes, 3 * 2 ** 30)
-})
-
-scenario('with a home or a standby of 0.8.0, each request gets a snapshot, and no write is lost', async (t, sim) => {
-  sim.state(Snapshots).dropsOptions = true
-  const { sent, answered } = await observe(sim, 30_000)
-  t.true(sent > 20 && sent <= SNAPSHOT_BURST + 30_000 / SNAPSHOT_SPACING_MS, `${sent} snapshots`)
-  t.true(answered.every(({ isAcknowledged }) => isAcknowledged))
-  sim.state(Requests).areReadOnly = false
-  await sim.clock.sleep(5000)
-  await pairOf(sim).home.powerOff(50_000)
-  const [last] = sim.state(Requests).failovers
-  t.deepEqual([last!.isLossless, sim.state(Requests).lostBy(last!)], [true, []])
 })

@@ -177,7 +177,7 @@ async function startReceive(t: ExecutionContext, response: Buffer | string) {
   return { clock, socket, receiver, outcome, hasReceived }
 }
 
-/** With a header that a node of 0.8.0 sends. */
+/** With a header that this release does not read. */
 const PRESENT_RESPONSE = Buffer.concat([Buffer.from(`${UPGRADED}shoal-frames: 1\r\n\r\n`), frame(4, HEADER)])
 const truncated = (): Error => new ShoalError('internal', 'layerTool', 'truncated', { errno: 'EPIPE' })
 

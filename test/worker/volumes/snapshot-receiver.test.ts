@@ -37,20 +37,14 @@ test('a refusal by the home ends when the first copy begins, but a failure of th
 })
 
 /** A receiver with a snapshot, whose home answers within 10 ms. A barrier always waits. */
-async function withHome(home: {
-  hasChanges: boolean
-  isOld?: boolean
-  error?: string
-  bytes?: number
-  spareBytes?: number
-}) {
+async function withHome(home: { hasChanges: boolean; error?: string; bytes?: number; spareBytes?: number }) {
   const clock = new FakeClock()
   const seen = { snapshots: 0, requests: [] as SnapshotRequest[], confirmations: [] as Confirmation[] }
   const request: SnapshotTransport['request'] = async (_volume, sent, store) => {
     seen.requests.push(sent)
     await clock.sleep(10)
-    if (!home.isOld && !home.hasChanges) return { isUnchanged: true, sizeBytes: 1 }
-    if (!home.isOld && sent.mode === 'check') return { isUnchanged: false }
+    if (!home.hasChanges) return { isUnchanged: true, sizeBytes: 1 }
+    if (sent.mode === 'check') return { isUnchanged: false }
     if (home.error && sent.keepsHoles) throw conflict('receiveFailed', home.error)
     const header = { id: 'next', isIncremental: true, spareBytes: home.spareBytes ?? 1e9 }
     await store(header as never, Readable.from([{ length: home.bytes ?? 1000 }]))
@@ -78,12 +72,11 @@ async function withHome(home: {
   return { clock, seen }
 }
 
-for (const isOld of [false, true])
-  test(`after a burst, ${isOld ? 'a home of 0.8.0' : 'a home'} takes snapshots at the limited rate`, async (t) => {
-    const { seen } = await withHome({ hasChanges: true, isOld })
-    const limit = SNAPSHOT_BURST + 6000 / SNAPSHOT_SPACING_MS
-    t.true(seen.snapshots > limit - 2 && seen.snapshots <= limit, `${seen.snapshots} snapshots`)
-  })
+test('after a burst, a home takes snapshots at the limited rate', async (t) => {
+  const { seen } = await withHome({ hasChanges: true })
+  const limit = SNAPSHOT_BURST + 6000 / SNAPSHOT_SPACING_MS
+  t.true(seen.snapshots > limit - 2 && seen.snapshots <= limit, `${seen.snapshots} snapshots`)
+})
 
 test('slow snapshots follow each other at a longer interval, which has a limit', (t) => {
   const intervalOf = (durationMs: number) => {

@@ -53,8 +53,6 @@ export class SnapshotReceiver {
   #timer: Timer | null = null
   /** The time of the last request that is recorded on disk. */
   #markedMs = Number.NEGATIVE_INFINITY
-  /** A home before 0.9.0 answers a check with a snapshot. */
-  #homeChecks = true
   /** Cleared if the copy has a file that cannot get holes, until a full copy has replaced it. */
   #keepsHoles = true
   /** The last transfer, if that was incremental and has succeeded. */
@@ -98,8 +96,7 @@ export class SnapshotReceiver {
     if (this.#isBusy || this.error) return
     this.#isBusy = true
     const delayMs = this.#spacing.delayMs(this.modules.clock.monotonic())
-    if (delayMs > 0 && !this.#homeChecks) this.#schedule(delayMs, 'barrier')
-    else this.#start(delayMs > 0 ? 'check' : 'barrier')
+    this.#start(delayMs > 0 ? 'check' : 'barrier')
   }
 
   /** Gets a snapshot with all that was written before this call. `sealedBy` is as in the request. */
@@ -198,7 +195,6 @@ export class SnapshotReceiver {
         // A point that fails must not keep the present data from the standby.
         if (!isPoint || this.#abort.signal.aborted) throw caught
       })
-    if (result || kind === 'check') this.#homeChecks = Boolean(result)
     if (result) return this.#confirm(result, { kind, parentId, ...times })
     if (isPoint && !acceptsPoint)
       throw conflict('homeFailed', 'the home has sent a restore point in place of a snapshot')

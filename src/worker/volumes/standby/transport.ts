@@ -21,7 +21,7 @@ export interface SnapshotTransport {
   ): Promise<CheckResult | null>
 }
 
-/** Nodes before 0.9.0 neither send nor read these. */
+/** What the standby asks of the home beyond a plain snapshot. */
 export interface SnapshotOptions {
   /** `ifChanged`: the home takes no snapshot if the parent has its present data. `check`: it only says whether that is so. */
   readonly mode?: 'ifChanged' | 'check' | undefined
@@ -58,11 +58,11 @@ export interface SnapshotHeader extends Pick<VolumeRecord, 'labels' | 'createdMs
   readonly isIncremental: boolean
   readonly sealedBy: string
   readonly sizeBytes: number
-  /** What can still be written before the volume is nearly full. Homes before 0.5.0 do not send it. */
+  /** What can still be written before the volume is nearly full. */
   readonly spareBytes?: number
   /** The committed cutover whose data it has. */
   readonly cutoverId?: string
-  /** The restore points that the standby keeps. Homes before 0.9.0 do not send it. */
+  /** The restore points that the standby keeps. */
   readonly pointIds?: readonly string[]
   /** Set if the stream has this restore point, and not the present data. */
   readonly point?: PointRecord

@@ -11,8 +11,6 @@ export class Snapshots {
   fullCopies = 0
   /** How many snapshots the homes have sent. */
   sent = 0
-  /** Whether the requests lack their options, as with a home or a standby of 0.8.0. */
-  dropsOptions = false
   /** The time that an incremental transfer takes for each ms of writes that it has. */
   transferShare = 0
   readonly servers = new Map<string, { process: Process; handler: Parameters<SnapshotTransport['serve']>[0] }>()
@@ -52,14 +50,11 @@ export function snapshotTransportOf(sim: Simulation, nodeId: string, process: Pr
         }
       }
       const reply = (result: CheckResult): void => void Object.assign(sent, { result })
-      const options = state.dropsOptions && { mode: undefined, keepsHoles: undefined, keepsOlder: undefined }
       try {
         await wait(40)
-        server!
-          .handler({ ...request, ...options, callerId: nodeId, send, reply }, closed.signal)
-          .catch((e: unknown) => {
-            sent.error = ShoalError.from(e)
-          })
+        server!.handler({ ...request, callerId: nodeId, send, reply }, closed.signal).catch((e: unknown) => {
+          sent.error = ShoalError.from(e)
+        })
         await wait(20)
         while (!sent.snapshot && !sent.result) await wait(200)
         if (!sent.snapshot) return sent.result!
