@@ -105,7 +105,7 @@ test.serial('a node that has registered cannot cancel its join', async (t) => {
 
 test.serial('a member that was downgraded gets no session, and so no peers', async (t) => {
   const agent = await connect({ features: FEATURES.slice(0, FEATURES.indexOf('checkout-records')) })
-  t.regex((await until('it is refused', () => agent.error)).message, /before 0\.8\.0, .* or stop all daemons/)
+  t.regex((await until('it is refused', () => agent.error)).message, /before 0\.9\.0, .* or stop all daemons/)
   t.is(agent.members, null)
 })
 
