@@ -7,6 +7,7 @@
 //
 // A 64-bit field with protobuf's option for large values, `jstype = JS_STRING`, is an `Int64` (src/common/int64.ts). Any other
 // is a number, which is rounded beyond 2^53, but never to a value above the range of its type.
+// A field with the option `(node_time) = true` is a `NodeTime`, on which no arithmetic compiles (src/common/clock.ts).
 import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -51,7 +52,8 @@ function compile(folder, module) {
   const isMessage = (f) => f.resolvedType instanceof protobuf.Type
   const isEnum = (f) => f.resolvedType instanceof protobuf.Enum
   const isExact = (f) => f.options?.jstype === 'JS_STRING'
-  const baseType = (f) => (f.resolvedType ? f.resolvedType.name : isExact(f) ? 'number | bigint' : scalarType(f.type))
+  const numberType = (f) => (f.options?.['(node_time)'] ? 'NodeTime' : isExact(f) ? 'number | bigint' : null)
+  const baseType = (f) => f.resolvedType?.name ?? numberType(f) ?? scalarType(f.type)
   // The highest doubles below 2^64 and 2^63.
   const limited = (f, v) => `Math.min(${v}, ${/^[uf]/.test(f.type) ? 2 ** 64 - 2048 : 2 ** 63 - 1024})`
   const optional = (f) => !f.map && !f.repeated && (isMessage(f) || f.partOf != null)
@@ -120,6 +122,8 @@ export interface Codec<T> {
   write(message: T, writer: Writer): void
   read(reader: Reader, end: number): T
 }
+/** A time of day by a node's clock, or 0 for none. */
+export type NodeTime = 0 | { readonly clock: 'node' }
 export interface Method<Q, S> {
   readonly path: string
   readonly requestStream: boolean

@@ -1,3 +1,16 @@
+import type { NodeTime } from '#proto'
+
+/** A time of day in ms since 1970 UTC, by the clock of this process or of the leader. It is not assignable to `ClusterMs`. */
+export type WallMs = number & { readonly clock?: 'wall' }
+/** A cluster time in ms, which stands still while no manager runs (docs/internals/cluster-time.md). */
+export type ClusterMs = number & { readonly clock?: 'cluster' }
+
+/** Returns a node's time of day as it reports it. That is no number for the compiler, so no other time can be subtracted from it. */
+export const nodeTimeOf = (wallMs: WallMs): NodeTime => Math.floor(wallMs) as unknown as NodeTime
+
+/** Returns how long ago a node's time was, in ms. `nodeNowMs` has to be from the same node's clock. */
+export const ageOfNodeTime = (time: NodeTime, nodeNowMs: WallMs): number => nodeNowMs - (time as number)
+
 /** A pending call. `cancel` does nothing after it has run. `using` cancels it at the end of its scope. */
 export interface Timer extends Disposable {
   cancel(): void
@@ -8,7 +21,7 @@ export const timerOf = (cancel: () => void): Timer => ({ cancel, [Symbol.dispose
 /** The only source of time. Wall time is for records shown to people; monotonic time for every decision. */
 export interface Clock {
   /** Wall time in milliseconds since 1970 UTC. */
-  now(): number
+  now(): WallMs
   /** Monotonic milliseconds, with fractions, from an arbitrary start. */
   monotonic(): number
   /** Calls back once after `ms`. Timers never keep the process alive. */

@@ -55,6 +55,7 @@ import {
   SWEEP_MS,
   WAITING_CONNECTIONS_MS,
 } from './options.js'
+import { type Arrival, asReported, withClusterTimes } from './reported-times.js'
 import type { ReportReceiver } from './reporter.js'
 
 interface Liveness {
@@ -194,11 +195,13 @@ export class NodeLivenessTracker implements ReportReceiver {
       return
     }
     this.#heartbeat(manager, report, writes)
+    if (report.statuses.length === 0) return
+    const arrival = { now: this.store.now(), nodeNowMs: report.clockMs || this.clock.now() }
     for (const update of report.statuses)
       writes.push({
         nodeId,
         objectId: `${nodeId}/${update.taskId}`,
-        apply: (tx) => this.#updateTaskStatus(tx, nodeId, update),
+        apply: (tx) => this.#updateTaskStatus(tx, nodeId, update, arrival),
       })
   }
 
@@ -290,20 +293,20 @@ export class NodeLivenessTracker implements ReportReceiver {
       : status
   }
 
-  #updateTaskStatus(tx: Transaction, nodeId: string, update: TaskStatusUpdate): void {
+  #updateTaskStatus(tx: Transaction, nodeId: string, update: TaskStatusUpdate, arrival: Arrival): void {
     const task = tx.get('task', update.taskId)
     const status = update.status && acceptedStatus(update.status, this.clock.now())
     // The task was deleted meanwhile, or belongs to another node.
     if (!task || task.nodeId !== nodeId || !status) return
     if (status.state >= stateOf(task)) this.#statusLimiter.cancel(task.id)
-    const next = this.#withStatus(task, status)
+    const next = this.#withStatus(task, status, arrival)
     if (next === null) return
     // A task has few states, so only the updates within one state need a limit.
     if (stateOf(next) === stateOf(task) && isStable(next) === isStable(task) && !mayStillRun(task)) {
       const cost = Math.max(STATUS_COST_MIN, Task.encode(next).length)
       const apply = (later: Transaction): void => {
         const current = later.get('task', task.id)
-        const updated = current && this.#withStatus(current, status)
+        const updated = current && this.#withStatus(current, status, arrival)
         if (updated) later.update('task', updated)
       }
       if (!this.#statusLimiter.admit({ nodeId, objectId: task.id, cost, apply })) return
@@ -312,7 +315,7 @@ export class NodeLivenessTracker implements ReportReceiver {
   }
 
   /** Returns the task with a reported status, or null if the status changes nothing. */
-  #withStatus(task: Task, status: TaskStatus): Task | null {
+  #withStatus(task: Task, status: TaskStatus, arrival: Arrival): Task | null {
     const stored = task.status ?? TaskStatus.create()
     // The task stays rejected. But its node has stopped it now, so its addresses can be released.
     const reported =
@@ -324,11 +327,12 @@ export class NodeLivenessTracker implements ReportReceiver {
     const isStable = stored.isStable || (reported.isStable && reported.state >= TaskState.TASK_RUNNING)
     const endReason = storedEndReason(task, reported)
     const listening = reported.listening ?? null
-    const next = { ...reported, isStable, endReason, listening, appliedBy: this.selfId, appliedAt: this.store.now() }
+    const applied = { isStable, appliedBy: this.selfId, appliedAt: this.store.now() }
+    const next = { ...reported, ...applied, endReason, listening, startup: asReported(reported.startup) }
     const isSame =
-      next.state === stored.state &&
-      equal({ ...stored, isStable, appliedBy: next.appliedBy, appliedAt: next.appliedAt }, next)
-    if (!isSame) return { ...task, status: next }
+      next.state === stored.state && equal({ ...stored, ...applied, startup: asReported(stored.startup) }, next)
+    if (!isSame)
+      return { ...task, status: { ...next, startup: next.startup && withClusterTimes(task, next.startup, arrival) } }
     // Becoming stable does not change since when the task runs.
     return isStable === stored.isStable ? null : { ...task, status: { ...stored, isStable } }
   }

@@ -1,5 +1,6 @@
 import type { NetworkAttachmentConfig, Node, PortConfig, Service, ServiceSpec, Task, TaskSpec } from '#proto'
 import { NodeAvailability, NodeState, PublishMode, TaskMoveState, TaskState } from '#proto'
+import type { ClusterMs } from '../../common/index.js'
 import { DEFAULT_STOP_GRACE_MS } from '../../common/rules/spec-normal-form.js'
 import { clusterMs, NANOS_PER_MS } from './time.js'
 
@@ -28,10 +29,18 @@ export const hasUnfinishedMove = (task: Task): boolean =>
 export const isMoving = (task: Task): boolean => task.move?.state === TaskMoveState.TASK_MOVE_STARTED && isWanted(task)
 
 /** Returns the time at which the task's last status was applied, in ms of cluster time. */
-export const statusMs = (task: Task): number => clusterMs(task.status?.appliedAt ?? task.status?.timestamp)
+export const statusMs = (task: Task): ClusterMs => clusterMs(task.status?.appliedAt ?? task.status?.timestamp)
+
+/** Returns when the task opened its first port, in ms of cluster time; 0 if it has not reported one. */
+export const listeningSinceMs = ({ status }: Task): ClusterMs =>
+  status?.startup?.listeningSinceMs ? clusterMs(status.startup.listeningSince ?? status.appliedAt) : 0
+
+/** Returns when the task first answered "/" after a starting page, in ms of cluster time; 0 if it has not reported that. */
+export const answeringSinceMs = ({ status }: Task): ClusterMs =>
+  status?.startup?.answeringSinceMs ? clusterMs(status.startup.answeringSince ?? status.appliedAt) : 0
 
 /** Returns the time at which the task was created, in ms of cluster time. */
-export const createdMs = (task: Task): number => clusterMs(task.meta?.createdAt)
+export const createdMs = (task: Task): ClusterMs => clusterMs(task.meta?.createdAt)
 /**
  * Sorts tasks by creation. On a tie, the one with the higher desired state is older; then the id decides, so that every
  * manager sorts alike.

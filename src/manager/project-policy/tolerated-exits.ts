@@ -17,7 +17,7 @@ import { failuresInRow, isCrashLoop } from '../objects/crash-loop.js'
 import { isDirty } from '../objects/outdated-task.js'
 import { isDeploying, stackOf } from '../objects/stack.js'
 import type { ReadView } from '../objects/store-contract.js'
-import { createdMs, isJob, isTerminal, isWanted, stateOf, statusMs } from '../objects/task.js'
+import { createdMs, isJob, isTerminal, isWanted, listeningSinceMs, stateOf, statusMs } from '../objects/task.js'
 import { endReason, hasEndedByItself, hasFailedByItself } from '../objects/task-health.js'
 import { clusterMs } from '../objects/time.js'
 import { closingDeployment, hasStartedLate, isClosing, waitsForRelease } from './cutover.js'
@@ -102,17 +102,18 @@ function startingUntilMs(view: View, deployment: Deployment, service: Service, s
 
 /** Returns when a task was ready for other services, or else until when it is awaited, in ms. A starting page does not count. */
 function readyMs(task: Task, service: Service, mustListen: boolean): number {
-  const { hasHealthCheck = false, listeningSinceMs = 0, wait } = task.status?.startup ?? {}
+  const { hasHealthCheck = false, wait } = task.status?.startup ?? {}
+  const listeningMs = listeningSinceMs(task)
   const [sinceMs, latestMs] = [statusMs(task), statusMs(task) + EXCUSE_MAX_MS]
   if (isJob(service)) return isTerminal(task) ? sinceMs : latestMs
   if (stateOf(task) < TaskState.TASK_RUNNING || awaitsPort(task) || wait === StartupWait.STARTUP_PORT) return latestMs
   // The health check of a new database may pass against its temporary server.
-  if (mustListen && listeningSinceMs === 0) return latestMs
-  if (hasHealthCheck) return mustListen ? Math.max(sinceMs, listeningSinceMs) : sinceMs
+  if (mustListen && listeningMs === 0) return latestMs
+  if (hasHealthCheck) return mustListen ? Math.max(sinceMs, listeningMs) : sinceMs
   const isAwaited = mustListen || Boolean(task.startupProbe?.ports.length || task.status?.listening)
   return Math.min(
     latestMs,
-    Math.max(sinceMs, isAwaited ? listeningSinceMs : 0) + (hasData(service) ? RECOVERY_MS : START_MS),
+    Math.max(sinceMs, isAwaited ? listeningMs : 0) + (hasData(service) ? RECOVERY_MS : START_MS),
   )
 }
 

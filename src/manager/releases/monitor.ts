@@ -13,6 +13,7 @@ import type { Logger } from '../../common/log.js'
 import { awaitsResponse, isStartupOverdue } from '../../common/rules/startup.js'
 import { RESPONSES_AGE_MAX_MS } from '../../common/rules/usage.js'
 import {
+  answeringSinceMs,
   closedDomainPort,
   clusterMs,
   equal,
@@ -127,7 +128,7 @@ export class ReleaseMonitor {
 
 /** Whether the responses that a gateway has counted at this time may be those of the task's starting page. */
 const isOfStart = (task: Task, timeMs: number): boolean =>
-  awaitsResponse(task) ? !isStartupOverdue(task) : timeMs - SAMPLE_MS < (task.status?.startup?.answeringSinceMs ?? 0)
+  awaitsResponse(task) ? !isStartupOverdue(task) : timeMs - SAMPLE_MS < answeringSinceMs(task)
 
 const isPlausible = ({ ageMs, counts }: TaskResponses): boolean =>
   counts !== null && ageMs <= RESPONSES_AGE_MAX_MS && Object.values(counts).every((count) => count <= COUNT_MAX)

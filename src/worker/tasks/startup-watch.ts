@@ -1,7 +1,7 @@
 // Observes the start of a project's task, for its status (common/rules/startup.ts).
 import { StartupWait, type Task, TaskStartup } from '#proto'
 import type { DomainCheckJson } from '../../common/api/rehearsal.js'
-import { type Clock, millisOf } from '../../common/index.js'
+import { ageOfNodeTime, type Clock, millisOf, nodeTimeOf } from '../../common/index.js'
 import { missingFirstPort } from '../../common/rules/first-start.js'
 import { closedPort, isOfProject, PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
 import {
@@ -105,7 +105,7 @@ export class StartupWatch {
     const ports = [
       ...new Set([...before.ports, ...(seen.ports ?? []).filter((port) => isReportedPort(port, required))]),
     ]
-    const listeningSinceMs = before.listeningSinceMs || (ports.length > 0 ? Math.floor(clock.now()) : 0)
+    const listeningSinceMs = before.listeningSinceMs || (ports.length > 0 ? nodeTimeOf(clock.now()) : 0)
     const requests = startupRequests(task)
     const isWaiting = before.wait !== StartupWait.STARTUP_DONE
     // A first 404 may be a starting page too. The task's successor is awaited only if a page has followed it.
@@ -127,7 +127,7 @@ export class StartupWatch {
       rootStatus,
       passesCheck: isPageStatus(checkStatus),
       runningMs,
-      listeningMs: clock.now() - listeningSinceMs,
+      listeningMs: ageOfNodeTime(listeningSinceMs, clock.now()),
       requestingMs: this.#requestingMs(),
     }
     const wait = isWaiting ? startupWait(facts, task.startupProbe) : before.wait
@@ -144,7 +144,9 @@ export class StartupWatch {
       rootStatus,
       checkStatus,
       answeringSinceMs:
-        isWaiting && isDone && before.rootStatus !== null ? Math.floor(clock.now()) : before.answeringSinceMs,
+        isWaiting && isDone && before.rootStatus !== null ? nodeTimeOf(clock.now()) : before.answeringSinceMs,
+      listeningSince: null,
+      answeringSince: null,
     }
   }
 

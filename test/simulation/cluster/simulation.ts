@@ -44,6 +44,9 @@ export interface SimulationOptions {
   readonly trace?: ((line: string) => void) | undefined
 }
 
+/** How far the cluster time is behind the time of day, in ms, as after a long time without managers. Code that mixes them fails. */
+export const CLUSTER_TIME_LAG_MS = 50 * 3_600_000
+
 /** What the cluster needs from outside. */
 export type Dependency = 'registry' | 'CA' | 'receiver' | 'target' | 'target space'
 
@@ -99,8 +102,11 @@ export class Simulation {
     const [name, ...others] = this.options.hosts ?? ['m1', 'm2', 'm3', 'w1', 'w2']
     const first = this.#newHost(name!)
     this.hosts.push(first)
+    // The cluster time begins at the first leader's time of day.
+    first.clockOffsetMs = -CLUSTER_TIME_LAG_MS
     first.start()
     await this.initSwarm(first)
+    first.clockOffsetMs = 0
     for (const other of others) await this.join(other)
     await this.until('all nodes are ready', () =>
       this.view()

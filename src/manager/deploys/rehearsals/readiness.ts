@@ -10,6 +10,7 @@ import {
   isUnready,
   isUnschedulable,
   isWanted,
+  listeningSinceMs,
   NANOS_PER_MS,
   stateOf,
 } from '../../objects/index.js'
@@ -122,7 +123,7 @@ export class ReadinessWait {
   /** Whether the tasks have had a port for long. A reported port stays listed when it closes, so their nodes confirm it. */
   async #keepsListening(name: string, tasks: readonly Task[]): Promise<boolean> {
     const latestMs = clusterMs(this.modules.store.now()) - OTHER_PORTS_WAIT_MS[PortRequirement.PORTS_PREFERRED]
-    const hasListened = ({ status }: Task): boolean => (status?.startup?.listeningSinceMs || Infinity) <= latestMs
+    const hasListened = (task: Task): boolean => (listeningSinceMs(task) || Infinity) <= latestMs
     return tasks.every(hasListened) && this.#hasOpenPort(name)
   }
 

@@ -15,6 +15,7 @@ import {
   startupText,
 } from '../../../common/rules/startup.js'
 import {
+  answeringSinceMs,
   clusterMs,
   DEFAULT_MONITOR_MS,
   isJob,
@@ -22,6 +23,7 @@ import {
   isRunning,
   isUnready,
   joinsGateway,
+  listeningSinceMs,
   millis,
   statusMs,
 } from '../../objects/index.js'
@@ -103,10 +105,8 @@ export function checkPages(
   }
   const awaitsRequest = (task: Task): boolean =>
     (task.status!.startup?.rootStatus ?? null) === null && (judgesRoot || Boolean(startupRequests(task)?.check))
-  const isLate = (task: Task): boolean => {
-    const { listeningSinceMs = 0, answeringSinceMs = 0 } = task.status!.startup ?? {}
-    return nowMs - Math.max(statusMs(task), listeningSinceMs, answeringSinceMs) > BROKEN_PAGE_MS
-  }
+  const isLate = (task: Task): boolean =>
+    nowMs - Math.max(statusMs(task), listeningSinceMs(task), answeringSinceMs(task)) > BROKEN_PAGE_MS
   const failed = tasks.find((task) => isLate(task) && errorOf(task))
   return {
     isPending: tasks.some((task) => !isLate(task) && (awaitsRequest(task) || errorOf(task))),
