@@ -354,6 +354,13 @@ const DEFINITIONS = {
     meaning:
       'Its current version [fails clearly more requests](release-errors.md) than earlier ones, or than its `shoal.domain.max-error-rate` allows',
   },
+  release_rolled_back: {
+    subjects: ['stack'],
+    severity: 'warning',
+    isPast: true,
+    meaning:
+      'A release has failed soon after its deploy, and was [rolled back automatically](release-errors.md#automatic-rollback-after-a-deploy). It lasts until a deploy succeeds',
+  },
   update_blocked: {
     subjects: ['service'],
     severity: 'warning',

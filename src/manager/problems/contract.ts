@@ -30,9 +30,11 @@ export interface Problem extends Remedy {
   readonly inheritsRemedy?: boolean
   /**
    * Set if an update of its service may be the cause, so that its remedy may get a rollback (rollback-advice.ts). `workedUntilMs`:
-   * if known, the cluster time since which all versions have failed.
+   * if known, the cluster time since which all versions have failed. `service`: the name of the updated service, if that is another one.
    */
-  readonly suspectedUpdate?: { readonly workedUntilMs?: number }
+  readonly suspectedUpdate?: { readonly workedUntilMs?: number; readonly service?: string }
+  /** Set if the visitors of a domain get errors: for how long they have when the problem is first observed, in ms. */
+  readonly earlierErrorsMs?: number
   /** Whether the `criticalIf` of its kind holds. */
   readonly isCritical?: boolean
   /** The keys of problems that would explain this one. It belongs to the incident of the first that exists. */
@@ -97,6 +99,8 @@ export interface ActiveProblem extends Problem {
   readonly incidentKey: string
   /** Set while it asks for nothing and is not alerted, since an operation is about to end it. */
   readonly work?: Work
+  /** The number of the revision to which its remedy offers to roll the stack back. */
+  readonly advisedRevision?: number
   /** When the last silence that covers it expires, in ms since the epoch; absent if there is none. */
   readonly silencedUntilMs?: number
 }

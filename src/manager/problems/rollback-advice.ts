@@ -17,7 +17,7 @@ import {
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { memberNames, volumeObject } from '../volume-model/index.js'
-import type { Problem } from './contract.js'
+import type { ActiveProblem, Problem } from './contract.js'
 import { migrationRollbackAdvice } from './data-rollback-advice.js'
 import { resourceShortage, serviceOutage } from './problem-key.js'
 import { projectOf } from './projects.js'
@@ -47,21 +47,37 @@ export interface ObservedProblem {
  *
  * @param all every present problem, among which may be the cause
  */
-export function remedyWithRollback(view: ReadView, observed: ObservedProblem, all: readonly ObservedProblem[]): Remedy {
+export function remedyWithRollback(
+  view: ReadView,
+  observed: ObservedProblem,
+  all: readonly ObservedProblem[],
+): Remedy & Pick<ActiveProblem, 'advisedRevision'> {
   const { problem, member } = observed
   const own = { remedy: problem.remedy, remedySteps: problem.remedySteps }
-  const service = problem.suspectedUpdate && view.byName('service', problem.subject.name)
-  if (!service?.spec || isDeployUndoing(view, service)) return own
+  const failing = problem.suspectedUpdate && view.byName('service', problem.subject.name)
+  const service = failing && view.byName('service', problem.suspectedUpdate.service ?? problem.subject.name)
+  if (!failing || !service?.spec || isDeployUndoing(view, service)) return own
   const failure = { beganMs: member.observedMs, workedUntilMs: problem.suspectedUpdate?.workedUntilMs ?? Infinity }
   const revisions = stackRevisions(view).filter(({ stack }) => stack === stackOf(service.spec))
+  const target = targetRevision(revisions, service, failure)
   const steps =
-    revisions.length > 0 || projectOf(service)
-      ? stackRollback(view, targetRevision(revisions, service, failure))
-      : serviceRollback(service, failure)
-  if (steps.length === 0 || hasKnownCause(view, service, observed, all)) return own
+    revisions.length > 0 || projectOf(service) ? stackRollback(view, target) : serviceRollback(service, failure)
+  if (
+    steps.length === 0 ||
+    !isOwnIncident(observed) ||
+    [failing, service].some((one) => hasKnownCause(view, one, observed, all))
+  )
+    return own
   const [first, ...others] = problem.remedySteps ?? [{ text: problem.remedy }]
-  return remedy({ ...first!, discards: undefined }, ...others, ...steps)
+  return {
+    ...remedy({ ...first!, discards: undefined }, ...others, ...steps),
+    ...(target && { advisedRevision: target.number }),
+  }
 }
+
+/** Whether the root cause of a problem is only a symptom of its own service. */
+const isOwnIncident = ({ problem, incidentKey }: ObservedProblem): boolean =>
+  SYMPTOMS.some((kind) => incidentKey === `${kind}/service/${problem.subject.name}`)
 
 /** When a problem was first observed, and when the last version without it was replaced, in ms of cluster time. */
 interface Failure {
@@ -175,16 +191,14 @@ function withMountChanges(
   return discarding(`the use of the data in ${listText(sources)}: that version has other mounts`, rollback)
 }
 
-/** Whether another problem explains the failure: of a node, of the service's memory or volumes, or of a service in its stack. */
+/** Whether another problem explains the failure: of the service's disk, memory or volumes, or of a service in its stack. */
 function hasKnownCause(
   view: ReadView,
   { id, spec }: Service,
-  { incidentKey, member }: ObservedProblem,
+  { member }: ObservedProblem,
   all: readonly ObservedProblem[],
 ): boolean {
   const [name, stack] = [specName(spec), stackOf(spec)]
-  const isOwnIncident = SYMPTOMS.some((kind) => incidentKey === `${kind}/service/${name}`)
-  if (!isOwnIncident) return true
   const isMounted = (volumeName: string): boolean => {
     const volume = volumeObject(view, volumeName)
     const names = volume ? memberNames(view, volume) : [volumeName]

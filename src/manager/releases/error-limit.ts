@@ -54,6 +54,13 @@ export function hasLimitedUpdate(view: Pick<ReadView, 'list'>, service: Service)
   )
 }
 
+/** Whether the release of a service fails no more requests than its limit allows. Without a limit, it never does. */
+export function isWithinErrorLimit(view: Pick<ReadView, 'get'>, service: Service): boolean {
+  const responses = view.get('serviceRelease', service.id)?.responses
+  const limit = errorLimitOf(service.spec)
+  return limit !== null && (!responses || rateOf(responses) <= limit)
+}
+
 /** What the limit means for an update. */
 export interface ErrorLimitResult {
   /** Whether the update must not complete yet. */
@@ -79,7 +86,7 @@ export function errorLimitResult(view: Pick<ReadView, 'get' | 'list' | 'cluster'
 /** Returns the stored release of the service's last update; null until the leader has stored that. */
 function releaseOfUpdate(view: Pick<ReadView, 'get'>, service: Service): ServiceRelease | null {
   const release = view.get('serviceRelease', service.id)
-  return release && clusterMs(release.startedAt) === clusterMs(service.updateStatus?.startedAt) ? release : null
+  return release && clusterMs(release.startedAt) >= clusterMs(service.updateStatus?.startedAt) ? release : null
 }
 
 /** For the progress of an update with a limit: "3 of 120 requests (2.5 %) have failed, and the limit is 5%". */

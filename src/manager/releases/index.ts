@@ -7,6 +7,7 @@ export {
   errorLimitResult,
   errorRateText,
   failingReleaseWarning,
+  isWithinErrorLimit,
 } from './error-limit.js'
 export { failingRoutesOf } from './failing-routes.js'
 export { findJob, jobDigest, jobState } from './job-versions.js'
@@ -16,6 +17,7 @@ export { ReleaseMonitor } from './monitor.js'
 export { releaseProblems } from './problems.js'
 export { releaseJobs, releaseOfRevision, revisionBeforeMigration, serversOf } from './release-jobs.js'
 export { requestRestore } from './restore-choice.js'
+export { automaticRollbackProblems } from './rollback-problems.js'
 export {
   expectedPorts,
   type ObservedService,

@@ -27,6 +27,7 @@ import {
 import type { ReadView, Store, Transaction } from '../store/index.js'
 import { errorLimitOf, hasLimitedUpdate } from './error-limit.js'
 import { OUTAGE_MAX_MS, Outages } from './outages.js'
+import { type ReleaseStart, ReleaseStarts } from './release-start.js'
 import { evidenceOfDifference, totalOf } from './statistics.js'
 import { ReleaseTracker, SAMPLE_MS } from './tracker.js'
 
@@ -72,6 +73,7 @@ export class ReleaseMonitor {
     if (entries.length === 0) return
     const nowMs = clusterMs(store.now())
     const outages = new Outages(view, nowMs)
+    const starts = new ReleaseStarts(view, nowMs)
     for (const { taskId, ageMs, counts } of entries.filter(isPlausible)) {
       const task = view.get('task', taskId)
       const service = task && view.get('service', task.serviceId)
@@ -79,7 +81,8 @@ export class ReleaseMonitor {
       if (!task || !service || !usesGateway(service) || !isResponsive(node)) continue
       // An older gateway also tries tasks that have not opened their port.
       if (counts!.successes === 0 && closedDomainPort(task, service) !== undefined) continue
-      const tracker = this.#trackerOf(view, service)
+      const start = starts.of(service)
+      const tracker = this.#trackerOf(view, service, start)
       const sample = { ...counts!, timeMs: nowMs - ageMs }
       // With a limit, the user has asked for the rollback of a task that answers only with errors.
       if (isOfStart(task, sample.timeMs) && errorLimitOf(service.spec) === null) continue
@@ -89,18 +92,19 @@ export class ReleaseMonitor {
         if (sample.errors + sample.repeatedErrors > 0) tracker.restartWait()
         continue
       }
+      if (isExcusable && sample.timeMs - SAMPLE_MS < start.countsFromMs) continue
       if (!isDirty(task, service, node)) tracker.add(sample)
       // The errors of a task that is being stopped would raise the baseline.
-      else if (isRunning(task)) tracker.addOfOldTask(sample)
+      else if (isRunning(task) && !start.hasOtherUpdates) tracker.addOfOldTask(sample)
     }
     this.#loop.kick()
   }
 
-  #trackerOf(view: ReadView, service: Service): ReleaseTracker {
+  #trackerOf(view: ReadView, service: Service, start: ReleaseStart): ReleaseTracker {
     const tracker =
       this.#trackers.get(service.id) ?? new ReleaseTracker(service, view.get('serviceRelease', service.id))
     this.#trackers.set(service.id, tracker)
-    tracker.follow(service)
+    tracker.follow(start)
     return tracker
   }
 
@@ -109,12 +113,13 @@ export class ReleaseMonitor {
     const view = store.view()
     const nowMs = clusterMs(store.now())
     const objects = [...view.list('serviceRelease'), ...view.list('service').filter((s) => hasLimitedUpdate(view, s))]
+    const starts = new ReleaseStarts(view, nowMs)
     const writes: ((tx: Transaction) => void)[] = []
     for (const id of new Set([...this.#trackers.keys(), ...objects.map((object) => object.id)])) {
       const service = view.get('service', id)
       const stored = view.get('serviceRelease', id)
       if (service && usesGateway(service)) {
-        const release = this.#trackerOf(view, service).evaluate(view, service, nowMs)
+        const release = this.#trackerOf(view, service, starts.of(service)).evaluate(view, service, nowMs)
         const isShown = hasLimitedUpdate(view, service)
         if (!stored || isOutdated(stored, release, { nowMs, isShown })) writes.push((tx) => storeRelease(tx, release))
       } else {

@@ -18,18 +18,20 @@ export const releaseProblems: ProblemRule = (view) =>
 function isInUse(release: ServiceRelease, service: Service): boolean {
   if (service.pendingDelete || service.halt?.all) return false
   if (service.spec?.mode?.replicated && desiredReplicas(service) === 0) return false
-  return clusterMs(service.updateStatus?.startedAt ?? release.startedAt) === clusterMs(release.startedAt)
+  return clusterMs(service.updateStatus?.startedAt) <= clusterMs(release.startedAt)
 }
 
 function problemOf(view: ReadView, release: ServiceRelease, service: Service): Problem {
   const name = specName(service.spec)
   const revisions = stackRevisions(view).filter(({ stack }) => stack === stackOf(service.spec))
-  const current = revisionOfVersion(revisions, service.spec!)
+  const updated = (release.updatedService && view.byName('service', release.updatedService)) || service
+  const current = revisionOfVersion(revisions, updated.spec!)
   const domains = view
     .list('domain')
     .filter(({ routes }) => routes.some((route) => (route.access ?? route).serviceId === service.id))
   const where = domains[0] ? ` for domain ${domains[0].id}${domains.length > 1 ? ' and others' : ''}` : ''
   const since = current ? `revision ${current.number} of stack ${current.stack}` : 'its current version'
+  const update = updated === service ? '' : `, which has updated ${release.updatedService}`
   const rate = rateOf(release.responses!)
   const isAboveLimit = rate > (errorLimitOf(service.spec) ?? 1)
   const isAboveBaseline = rate > rateOf(release.baseline!)
@@ -43,8 +45,11 @@ function problemOf(view: ReadView, release: ServiceRelease, service: Service): P
   return {
     kind: 'release_failing',
     subject: { type: 'service', name },
-    cause: `has failed ${counts}${where} with ${since}${limit}${before}`,
-    ...remedy(step`see shoal service logs ${name}`, 'then correct the service or what it depends on'),
-    suspectedUpdate: release.failingPredecessor ? { workedUntilMs: clusterMs(release.baselineEndedAt) } : {},
+    cause: `has failed ${counts}${where} with ${since}${update}${limit}${before}`,
+    ...remedy(step`see shoal service logs ${specName(updated.spec)}`, 'then correct the service or what it depends on'),
+    suspectedUpdate: {
+      ...(updated !== service && { service: release.updatedService }),
+      ...(release.failingPredecessor && { workedUntilMs: clusterMs(release.baselineEndedAt) }),
+    },
   }
 }

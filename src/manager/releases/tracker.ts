@@ -24,6 +24,7 @@ import {
 import { errorLimitOf, hasLimitedUpdate } from './error-limit.js'
 import { failingRoutesOf } from './failing-routes.js'
 import { OUTAGE_MAX_MS, Outages } from './outages.js'
+import type { ReleaseStart } from './release-start.js'
 import { rateOf, sinceLastChange, sumOf } from './statistics.js'
 
 /** The interval of a sample, in ms. Gateways read their counters this often. */
@@ -64,20 +65,25 @@ export class ReleaseTracker {
     return clusterMs(this.#release.startedAt)
   }
 
-  /** Begins a new release if the service has begun an update or a rollback. Scaling and new labels begin none. */
-  follow({ id, updateStatus: status }: Service): void {
+  /** Begins a new release after an update or a rollback has begun. Scaling and new labels begin none. */
+  follow({ startedAt, deploymentId, updatedService }: ReleaseStart): void {
     const old = this.#release
-    if (!status?.startedAt || clusterMs(status.startedAt) === clusterMs(old.startedAt)) return
+    if (clusterMs(startedAt) <= clusterMs(old.startedAt)) return
     const hasFailed = old.state === ReleaseState.RELEASE_FAILING
-    if (!hasFailed) for (const sample of this.#samples) addSample(this.#baseline, sample)
+    // All updates of one deployment are compared with the responses from before the first.
+    const keepsBaseline = deploymentId !== '' && deploymentId === old.deploymentId
+    if (!hasFailed && !keepsBaseline) for (const sample of this.#samples) addSample(this.#baseline, sample)
+    const failingPredecessor = hasFailed ? old.responses : null
     this.#samples = []
     this.#waitingSinceMs = null
     this.#unreachableSinceMs = null
     this.#release = ServiceRelease.create({
-      id,
-      startedAt: status.startedAt,
-      baselineEndedAt: hasFailed ? old.baselineEndedAt : status.startedAt,
-      failingPredecessor: hasFailed ? old.responses : null,
+      id: old.id,
+      startedAt,
+      deploymentId,
+      updatedService,
+      baselineEndedAt: hasFailed || keepsBaseline ? old.baselineEndedAt : startedAt,
+      failingPredecessor: keepsBaseline ? old.failingPredecessor : failingPredecessor,
     })
   }
 
