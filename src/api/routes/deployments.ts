@@ -292,6 +292,7 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
       rehearse: body.Rehearse ?? false,
       skipsCopy: body.SkipCopy ?? false,
       interruptsJobs: body.InterruptJobs ?? false,
+      rollbackCause: '',
       timeoutMs: body.TimeoutSeconds == null ? null : Math.min(body.TimeoutSeconds * 1000, Number.MAX_SAFE_INTEGER),
     },
     services,

@@ -7,6 +7,7 @@ const THIS_RELEASE = '0.10.0'
 
 /** The features of this release. Each has one line, which says what it stands for. A name is never reused. */
 const SINCE_0_10_0 = [
+  'automatic-rollback', // the rollback of a project's release after its deploy has succeeded
   'raft-format-6', // format 6 of the Raft log
 ] as const
 

@@ -42,7 +42,11 @@ export function* deploymentChanges(old: Deployment | null, deployment: Deploymen
   const { id, stack, state, author, options, dataRestore } = deployment
   if (old?.state === state) return
   const [outcome, severity] = DEPLOYMENT_STATES[state] ?? ['has changed', 'info']
-  const what = options?.rollbackTo ? `rollback to revision ${options.rollbackTo}` : dataRestore ? 'restore' : 'deploy'
+  const what = options?.rollbackTo
+    ? `${options.rollbackCause && 'automatic '}rollback to revision ${options.rollbackTo}`
+    : dataRestore
+      ? 'restore'
+      : 'deploy'
   const error = deployment.rollbackError || deployment.error
   const message = `${what} ${outcome}${error && `: ${error}`}`
   yield {

@@ -50,12 +50,14 @@ import { revisionsOf, specsOf } from '../stacks/revisions.js'
 import { changedOutside, inRecordedOrder } from '../stacks/rollback.js'
 import { nameOf, serviceNamed, servicesOf, stepTo, storeSteps, tracksJobs } from '../stacks/steps.js'
 import { haveSameDefinitions, storedSpec } from '../stacks/stored-spec.js'
+import { recordAutomaticRollback } from './automatic-rollback.js'
 import { requireNoStoppedJobs, requireNotClosed, stoppedJobsText, withJobWarning } from './busy-stack.js'
 import { beginDataRestore } from './data-rollback.js'
 import { requireOpen, supersedeCurrent } from './end.js'
 import { withUpdateSafety } from './pending-safety.js'
 import { type Planner, requireNoTakeover } from './planner.js'
 import { storePresentData } from './present-data.js'
+import { plannedRollbackWindow } from './rollback-window.js'
 
 const CONDITIONS = ['service_started', 'service_healthy', 'service_completed_successfully']
 
@@ -132,6 +134,8 @@ export async function acceptDeployment(
     checkEnvVersion(tx, request)
     copyEnv(tx, request)
     noteStoppedDeploy(tx, request)
+    recordAutomaticRollback(tx, request, baseRevision)
+    const rollbackWindow = plannedRollbackWindow(tx, request, { manifest: deployment.project?.manifest, steps })
     const dataRestore = beginDataRestore(tx, request, newObjectId())
     const updatedByOthers = request.project?.isPartial
       ? changedOutside(tx, { ...deployment, baseRevision, stepCount: requested.length })
@@ -140,7 +144,15 @@ export async function acceptDeployment(
     const phases = dataRestore && tx.get('projectRecord', stack) ? phasesAfterRestore(tx, stack) : []
     const planned = withDeployedEnv(tx, request, deployment.project)
     const project = planned ?? (phases.length > 0 ? ProjectDeployment.create({ phases }) : null)
-    tx.create('deployment', { ...deployment, baseRevision, project, dataRestore, updatedByOthers, paths })
+    tx.create('deployment', {
+      ...deployment,
+      baseRevision,
+      project,
+      dataRestore,
+      updatedByOthers,
+      paths,
+      rollbackWindow,
+    })
   })
   return { warnings, plan }
 }

@@ -63,13 +63,17 @@ import { endImageUpdate } from '../updates/result.js'
 import { announceRollback } from './failure-alert.js'
 import { endProjectDeployment } from './project-end.js'
 import { dataRevisionOf, storeRollbackTarget } from './rollback-target.js'
+import { withRollbackWindow } from './rollback-window.js'
 
 /** Stores a deployment that has a final state, with the results of its paths. Returns the number of the stack's last revision. */
 export function endDeployment(tx: Transaction, ended: Deployment): number {
   const isRestored = isServicesRestored(tx, ended)
   for (const { id, volume } of ended.state === DeploymentState.DEPLOYMENT_CANCELLED ? restoresOf(tx, ended) : [])
     if (findVolume(tx, volume)?.move?.id === id) cancelMove(tx, volume, Math.floor(millis(tx.now)))
-  const deployment = endProjectDeployment(tx, { ...ended, paths: judgePaths(tx, ended) }, isRestored)
+  const deployment = withRollbackWindow(
+    tx,
+    endProjectDeployment(tx, { ...ended, paths: judgePaths(tx, ended) }, isRestored),
+  )
   if (ended.state === DeploymentState.DEPLOYMENT_SUCCEEDED || isRestored) confirmVersions(tx, ended)
   // A deployment's success says nothing about the updates that others made meanwhile, so `stack wait` has to follow
   // those.
@@ -119,7 +123,7 @@ export function recordDeployment(
     rolledBackDeploy: isRestored ? { gitCommit, gitDirty } : null,
     description:
       (options?.rollbackTo
-        ? `rollback to ${options.rollbackTo}${deployment.dataRestore ? ' with data' : ''}`
+        ? `${options.rollbackCause && 'automatic '}rollback to ${options.rollbackTo}${deployment.dataRestore ? ' with data' : ''}`
         : 'deploy') + note,
     authors: author ? [author] : [],
     countsReplicas: true,

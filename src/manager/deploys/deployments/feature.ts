@@ -1,7 +1,7 @@
 import { Stacks } from '#proto'
 import type { ApiModules, Feature } from '../../feature/index.js'
 import { missingNodeProblems } from '../../problems/missing-nodes.js'
-import { mismatchProblems } from '../../releases/index.js'
+import { automaticRollbackProblems, mismatchProblems } from '../../releases/index.js'
 import { pendingProtectionProblems } from '../projects/pending-protection.js'
 import { undoProblems } from '../rehearsals/undo-problems.js'
 import type { StackWriter } from '../stacks/contract.js'
@@ -11,7 +11,7 @@ import { admitReplacement } from './path-reconciler.js'
 /** Defines the feature that keeps the revisions and deployments of stacks. */
 export const stacks = (createWriter: (modules: ApiModules) => StackWriter): Feature<StackHistory> => ({
   admission: { validateNode: admitReplacement },
-  problems: [mismatchProblems, missingNodeProblems, pendingProtectionProblems, undoProblems],
+  problems: [automaticRollbackProblems, mismatchProblems, missingNodeProblems, pendingProtectionProblems, undoProblems],
   api: { service: Stacks, create: (modules) => new StackHistory({ ...modules, writer: createWriter(modules) }) },
   startLoops: ({ store }, history) => [history.startLoops(store)],
 })

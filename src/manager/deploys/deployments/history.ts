@@ -42,6 +42,7 @@ import { deployStepsOf, runningDeployment } from '../stacks/steps.js'
 import { haveSameDefinitions } from '../stacks/stored-spec.js'
 import { ImageUpdater } from '../updates/updater.js'
 import { checkId, validateDeployment } from './accept.js'
+import { AutomaticRollbacks } from './automatic-rollback.js'
 import { requireNotClosed } from './busy-stack.js'
 import { describeDataRollback } from './data-rollback.js'
 import { cancelDeployment } from './end.js'
@@ -121,12 +122,13 @@ export class StackHistory {
     const updater = new ImageUpdater({ ...modules, deploy })
     const projects = new ProjectReconciler({ ...modules, deploy })
     const paths = new PathReconciler(modules)
+    const rollbacks = new AutomaticRollbacks({ ...modules, deploy })
     this.#loops = loops
     return {
       stop: async () => {
         this.#loops = null
         loops.recorder.stop()
-        await Promise.all([projects.stop(), paths.stop(), updater.stop(), loops.runner.stop()])
+        await Promise.all([projects.stop(), paths.stop(), updater.stop(), rollbacks.stop(), loops.runner.stop()])
       },
     }
   }
