@@ -220,6 +220,8 @@ function decideWhoActs(present: ReadonlyMap<string, Present>, work: ReadonlyMap<
     if (work.has(member.key)) return false
     if (problem.needsOperator !== undefined) return problem.needsOperator
     if (member.severity !== 'critical' || isPast || isHostFailure(incidentKey)) return false
+    // A deploy that has not ended the errors of a domain in time may never end them.
+    if (problem.kind === 'domain_failing' && work.get(incidentKey)?.kind === 'deploy') return true
     return !isOutage || (['crash_loop', 'domain_failing'].includes(problem.kind) && incidentKey === member.key)
   }
   const waiting = new Set([...present.values()].filter(needsOperator).map(({ incidentKey }) => incidentKey))

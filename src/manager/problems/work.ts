@@ -54,6 +54,8 @@ import { projectOfVolume, volumeText } from './projects.js'
 const MINUTE_MS = 60_000
 /** An outage that has lasted this long, in ms, is no longer expected to end by itself. */
 export const RECOVERY_MAX_MS = 10 * MINUTE_MS
+/** Errors that visitors have got for this long are alerted also during a deploy, in ms. */
+const DEPLOY_ERRORS_MAX_MS = MINUTE_MS
 /** How long the effects of an operation may take to end or to begin after it, in ms. */
 const SETTLE_MS = MINUTE_MS
 /** How long the leader may take to arm a volume, in ms. */
@@ -136,7 +138,11 @@ export function findWork(present: ReadonlyMap<string, Present>, view: ReadView, 
     const shared = ofCause && target.is(EFFECT_KINDS) && problem.needsOperator !== true ? [ofCause] : []
     // Otherwise one deploy after another would hide an outage for ever.
     const isOverdue = isOutage(member) && clusterMs(now) - member.severitySinceMs >= RECOVERY_MAX_MS
-    const work = [...own, ...shared].find((c) => clusterMs(now) < c.deadlineMs && (!isOverdue || c.allowsLongOutage))
+    const errorsMs =
+      problem.earlierErrorsMs === undefined ? 0 : clusterMs(now) - member.observedMs + problem.earlierErrorsMs
+    const work = [...own, ...shared]
+      .filter(({ kind }) => kind !== 'deploy' || errorsMs < DEPLOY_ERRORS_MAX_MS)
+      .find((c) => clusterMs(now) < c.deadlineMs && (!isOverdue || c.allowsLongOutage))
     found.set(member.key, work)
     return work
   }
@@ -211,9 +217,14 @@ function deadlineAfter(endedMs: number, target: Target): number {
   return isLeftBehind && isStarting(target) ? endedMs + RECOVERY_MAX_MS : 0
 }
 
-/** Whether a deployment that has ended can explain a problem. It compares wall times, since cluster time stops without a leader. */
+/**
+ * Whether a deployment that has ended can explain a problem. One without a cause, such as missing tasks, may be the new release's
+ * own errors. It compares wall times, since cluster time stops without a leader.
+ */
 const beganWith = ({ meta }: Deployment, { member, incidentKey }: Target): boolean =>
-  !isHostFailure(incidentKey) && member.sinceWallMs <= millis(meta?.updatedAt ?? null) + SETTLE_MS
+  incidentKey !== member.key &&
+  !isHostFailure(incidentKey) &&
+  member.sinceWallMs <= millis(meta?.updatedAt ?? null) + SETTLE_MS
 
 /** The outage of the tasks that an operation holds is planned, until the deadline of its present step. */
 function* declaredOutages({ is, services }: Target, { view, outages }: Context): Iterable<Candidate> {

@@ -11,7 +11,12 @@ import * as s from '../support/state.js'
 const KEY = 'domain_failing/domain/wiki.test'
 
 /** Returns what handles a failing domain whose cause has just ended. The times are minutes ago. */
-function workFor(deployed: number, began: number, incidentKey: string): string | undefined {
+function workFor(
+  deployed: number,
+  began: number,
+  incidentKey: string,
+  more: Partial<Problem> = {},
+): string | undefined {
   const tx = createStore({ clock: new FakeClock(s.NOW) }).dryRun()
   const state = DeploymentState.DEPLOYMENT_SUCCEEDED
   s.all(
@@ -24,6 +29,7 @@ function workFor(deployed: number, began: number, incidentKey: string): string |
     subject: { type: 'domain', name: 'wiki.test' },
     cause: '',
     remedy: '',
+    ...more,
   }
   const nowMs = clusterMs(tx.now)
   const member = IncidentMember.create({
@@ -42,4 +48,12 @@ test('a deploy that has ended explains only the errors of a domain that began wi
   t.is(workFor(2, 2, outage), 'stack wiki has just been deployed')
   t.is(workFor(4, 1, outage), undefined)
   t.is(workFor(2, 2, 'node_down/node/w1'), undefined)
+})
+
+test('a deploy explains neither errors without a cause, nor those that have lasted a minute', (t) => {
+  const outage = 'tasks_missing/service/wiki_web'
+  t.is(workFor(0, 0.5, KEY), undefined)
+  t.is(workFor(0, 0.5, outage, { earlierErrorsMs: 15_000 }), 'stack wiki has just been deployed')
+  t.is(workFor(0, 0.75, outage, { earlierErrorsMs: 15_000 }), undefined)
+  t.is(workFor(0, 0, outage, { earlierErrorsMs: 60_000 }), undefined)
 })
