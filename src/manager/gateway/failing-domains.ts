@@ -12,6 +12,10 @@ import type { ReadView } from '../store/index.js'
 import { nodeName, selectedNodes } from './gateway-nodes.js'
 import { serviceIdOf } from './routing-table.js'
 
+/** How long a route has had errors, or no response, when its gateway reports that, in ms. */
+const ERRORS_REPORTED_MS = 15_000
+const SILENCE_REPORTED_MS = 60_000
+
 interface Failure {
   readonly route: FailingRoute
   readonly gateways: string[]
@@ -53,6 +57,7 @@ function problemOf(view: ReadView, { route: failure, gateways }: Failure): Probl
     cause: `${errors}: ${cause}`,
     ...(lostTasksRemedy(view, service, name) ?? replacedTasksRemedy(view, service, failure) ?? advice),
     ...(otherGateways.length === 0 && { reportedBy: onlyGateway!.id }),
+    ...(!failure.hasLongHold && { earlierErrorsMs: failure.isUnresponsive ? SILENCE_REPORTED_MS : ERRORS_REPORTED_MS }),
     causedBy: [
       serviceOutage(name),
       ...nodeIds.flatMap(nodeFailure),
