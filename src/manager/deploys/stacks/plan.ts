@@ -41,6 +41,7 @@ import {
 import type { ReadView } from '../../store/index.js'
 import { type Conditions, judged } from './convergence.js'
 import { awaitedCheckText, dependencyHealth, excusedDependency, withUnverifiedWarning } from './health-checks.js'
+import { checkExits } from './repeated-exits.js'
 import { withRequestWarnings } from './request-notes.js'
 import { jobsText, runningJobs, stopsJob } from './running-jobs.js'
 import { checkPages, hasStartedOnCopy, lateStartError, startingTasks, withStartupWarning } from './starting-tasks.js'
@@ -267,6 +268,9 @@ function checked(
     return fail('task: exited with status 0, but it is a server: it has a health check or a domain')
   if (service && hasStartedOnCopy(input, service, condition)) return { ...step, state: StepState.STEP_CONVERGED }
   const next = judged(step, condition)
+  const exits = service && next.state !== StepState.STEP_FAILED ? checkExits(input, step, service) : null
+  if (exits?.error) return fail(exits.error)
+  if (exits?.isPending && next.state === StepState.STEP_CONVERGED && !isLate(input)) return step
   const pages = service && checkPages(input, service)
   if (pages?.error) return fail(pages.error)
   if (pages?.isPending && next.state === StepState.STEP_CONVERGED) return step
