@@ -10,6 +10,7 @@ import type { ProjectPlan } from '../projects/plan.js'
 import { testServiceOf } from '../projects/test-service.js'
 import { compareReleases, type ReleaseChange } from '../stacks/release-change.js'
 import { servicesOf } from '../stacks/steps.js'
+import { minimumObstacle } from './minimum-obstacle.js'
 import { cutoverObstacles, type RehearsalInput, withRehearsalPlan } from './rehearsal-plan.js'
 import { withUnnamedServices } from './rehearsal-request.js'
 import { triggerOf, type UpdateTrigger } from './update-method.js'
@@ -46,7 +47,11 @@ export function withMethod(given: Omit<RehearsalInput, 'trigger'>, plan: Project
   if (change.method === 'cutover' && !isTested) {
     const input = inputOf('no new image')
     const obstacles = rollbackOnFailure ? cutoverObstacles(input, plan) : ['the command has --no-rollback']
-    if (obstacles.length === 0) return withRehearsalPlan({ ...input, cause }, plan)
+    if (obstacles.length === 0) {
+      const cutover = withRehearsalPlan({ ...input, cause }, plan)
+      const minimum = change.hasNewJobCode ? '' : minimumObstacle(input, cutover)
+      return minimum ? withJson({ Method: { Name: 'rolling', Cause: `${cause}, and ${minimum}` } }) : cutover
+    }
     // The files of a job are often migrations, so those get the copy at least. Any other edit must not be refused.
     if (!change.hasNewJobCode)
       return withJson({
