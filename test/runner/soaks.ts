@@ -71,6 +71,7 @@ export const SOAKS: Readonly<Record<string, Soak>> = {
   'kernel-wireguard': vm("the data path with the kernel's WireGuard"),
   'lab-delay': vm("the delay of a lab's links"),
   'large-service': long('100,000 tasks cause no election', { quick: '5000' }),
+  'late-failure-plants': long('the scenarios of releases that fail late find planted bugs'),
   'log-retention': long('kept logs have each line once through deploys and failures'),
   maintenance: vm('upgrades, rollbacks and reboots under load'),
   'mixed-streams': long('streams between nodes of two releases', DOWNLOADS),

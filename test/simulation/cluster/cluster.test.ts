@@ -7,6 +7,7 @@ import type { Scenario } from './contract.js'
 import { PLANTS, planted } from './plants.js'
 import { type Action, ACTIONS as PROJECT_ACTIONS } from './projects/generated/actions.js'
 import { PROJECT_PLANTS } from './projects/generated/plants.js'
+import { LATE_FAILURE_PLANTS } from './projects/late-failures/plants.js'
 import { type Result, runScenario } from './run.js'
 import { formatScenario, generate, parseScenario, scenarioOf } from './scenario.js'
 import { shrink } from './shrink.js'
@@ -66,7 +67,7 @@ test('a failure shrinks to the steps that cause it', async (t) => {
 })
 
 test('the planted bugs fit the code', (t) => {
-  for (const plants of [PLANTS, PROJECT_PLANTS])
+  for (const plants of [PLANTS, PROJECT_PLANTS, LATE_FAILURE_PLANTS])
     for (const [name, { file }] of Object.entries(plants))
       t.notThrows(() => planted(name, readFileSync(`build/src/${file}`, 'utf8'), plants))
 })
