@@ -41,6 +41,7 @@ export const MANIFEST = {
       Service: 'string',
       DependsOn: [{ Service: 'string', Condition: 'string', IsOptional: 'boolean' }],
       Profiles: 'string[]',
+      MayStartFirst: 'boolean',
     },
   ],
   Paths: [PATH],

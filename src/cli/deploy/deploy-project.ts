@@ -63,7 +63,7 @@ import {
   withMissingCommits,
   withSameCommit,
 } from './stale-checkout.js'
-import { withStartFirst } from './start-first.js'
+import { hasDomain, withStartFirst } from './start-first.js'
 import { stoppedServicesText } from './stopped-services.js'
 import { buildAndTranslate } from './translate.js'
 import { checkUnsentFiles } from './unsent-files.js'
@@ -188,7 +188,8 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
     print(filesLine(context, definition.project), ...definition.envLines, ...(definition.copy?.lines ?? []))
   const Copy = copyRequest(definition.copy?.settings ?? null, flags)
 
-  const code = projectRehearses(definition.project) ? new ProjectCode(run, definition.project) : null
+  const comparesCode = projectRehearses(definition.project) || hasDomain(definition.project)
+  const code = comparesCode ? new ProjectCode(run, definition.project) : null
   const translation = await buildAndTranslate(run, definition.project, definition.record, (all) =>
     selected(all, services),
   )
@@ -228,7 +229,9 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
     return prepare(context, { ...flags, takenOver }, output)
   checkLocalWriters(mounts.classified.project, mounts.sources, layout)
   await warnOfAccess(deploy, mounts.sources, layout)
-  const planned = await planServices(run, withPlan(mounts, layout))
+  const project = withPlan(mounts, layout)
+  if (layout.VerifiesUpdates) body = { ...body, Manifest: withStartFirst(body.Manifest, project) }
+  const planned = await planServices(run, project)
   checkLostVariables(definition, planned.plan)
   // The warning about a renamed project comes first, since it explains why the managers find the project's ports and
   // domains in use.
@@ -323,7 +326,7 @@ async function recordAfterTakeover(
 
 /** Makes the specifications, and compares them with the stack's. */
 async function planServices(run: StackDeploy, project: Project): Promise<PlannedStack> {
-  const checked = await checkStack(run, withLiteralText(withStartFirst(project)))
+  const checked = await checkStack(run, withLiteralText(project))
   // A copy's services are all created anew with its data.
   const existing = (run.flags as ProjectDeployFlags).copyOf ? { ...checked.existing, services: [] } : checked.existing
   const planned = await planChanges(run, { ...checked, existing })

@@ -47,6 +47,7 @@ export function planLines(plan: PlanJson): string[] {
     ...methodLines(plan),
     ...(Rehearsal ? rehearsalLines(Rehearsal, plan.Phases.includes('rehearse')) : []),
     ...(plan.NotRehearsed ? [`Deploy without a rehearsal, since ${plan.NotRehearsed}`] : []),
+    ...(plan.VerificationNotes ?? []),
     ...updateSafetyLines(plan),
   ]
 }

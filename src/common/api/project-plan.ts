@@ -385,6 +385,10 @@ export interface PlanJson {
   readonly Method?: { readonly Name: DeployMethod; readonly Cause: string; readonly RollingCause?: string | undefined }
   /** Whether the request should describe the project's own code, in `Manifest.Code`. */
   readonly ComparesMigrations?: boolean
+  /** Whether the request should have `MayStartFirst` in `Manifest.Services`. */
+  readonly VerifiesUpdates?: boolean
+  /** Sentences that say how the services are replaced, and what a failed page leads to. */
+  readonly VerificationNotes?: readonly string[]
   /** Whether the request should have `Checkout.CommitTime` and the two fields after it. */
   readonly RecordsCheckout?: boolean
   /** The commits of other checkouts that the deploy replaces: the one that runs, and one whose deploy is in progress. */

@@ -34,6 +34,8 @@ export interface ProjectServiceJson {
   readonly DependsOn: readonly { readonly Service: string; readonly Condition: string; readonly IsOptional: boolean }[]
   /** The service's Compose profiles. */
   readonly Profiles?: readonly string[] | undefined
+  /** Whether the service has no `update_config.order`, and two of its tasks can run beside each other. */
+  readonly MayStartFirst?: boolean | undefined
 }
 
 export interface ProjectPathJson {

@@ -8,6 +8,7 @@ const THIS_RELEASE = '0.10.0'
 /** The features of this release. Each has one line, which says what it stands for. A name is never reused. */
 const SINCE_0_10_0 = [
   'raft-format-6', // format 6 of the Raft log
+  'verified-updates', // the pages that an update has to answer, and the tasks that get no connections until then
 ] as const
 
 /** The features that a leader of the previous release checks. This release only reports them. */

@@ -1,6 +1,7 @@
 // A manager drops the fields and objects that it does not know. `requireManagers` refuses a feature while such a manager
 // exists, and this refuses such a manager once the feature is in use.
 
+import { isDeploying } from '../objects/stack.js'
 import { conflict } from '../../common/index.js'
 import { type FeatureName, versionNeededFor } from '../../common/rules/features.js'
 import type { ReadView } from '../objects/store-contract.js'
@@ -13,7 +14,13 @@ interface StoredFeature {
 }
 
 /** The features of this release that have stored state. */
-const STORED_FEATURES: readonly StoredFeature[] = []
+const STORED_FEATURES: readonly StoredFeature[] = [
+  {
+    feature: 'verified-updates',
+    what: 'the state of a deploy in progress',
+    isInUse: (view) => view.list('deployment').some((deployment) => isDeploying(deployment) && deployment.verification),
+  },
+]
 
 /**
  * Checks a node that is about to become a manager, by a join token or by promotion.
