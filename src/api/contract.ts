@@ -286,6 +286,11 @@ export interface ApiModules {
     check: DomainCheckJson,
     signal: AbortSignal,
   ) => Promise<{ readonly status: number; readonly page?: PageJson } | null>
+  /** Returns the TCP sockets on which a running container listens on loopback, such as "127.0.0.1:80". */
+  readonly containerLoopbackSockets?: (container: {
+    readonly id: string
+    readonly state: { readonly pid: number }
+  }) => Promise<readonly string[]>
   /** Returns the TCP ports on which a running container listens, other than on loopback. */
   readonly containerPorts?: (container: {
     readonly id: string

@@ -4,7 +4,14 @@ import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
 import { findDockerdProject } from '../migrate/docker/compose-project.js'
 import { native } from '../runtime/index.js'
-import { reachablePorts, readSockets, readUnixListeners, removeVolumeHome, saveRedis } from '../worker/index.js'
+import {
+  loopbackSockets,
+  reachablePorts,
+  readSockets,
+  readUnixListeners,
+  removeVolumeHome,
+  saveRedis,
+} from '../worker/index.js'
 import { checkThisHost } from './check-host.js'
 import { Metrics } from './metrics.js'
 import type { EngineParts } from './start-engine.js'
@@ -46,6 +53,7 @@ export function createDaemonApi({ o, top, logger, clock, rng, facts }: Host, par
       restoreImages: (...args) => backups.restoreImages(...args),
     },
     containerPorts: async ({ state }) => reachablePorts(await readSockets(state.pid)),
+    containerLoopbackSockets: async ({ state }) => loopbackSockets(await readSockets(state.pid)),
     containerUnixSockets: ({ state }) => readUnixListeners(state.pid),
     // The save has its own timeout, and a Redis that has begun it goes on anyway.
     saveRedis: ({ id }) =>

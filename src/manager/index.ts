@@ -15,6 +15,7 @@ export * from './contract.js'
 export { CLUSTER_DEFAULTS, checkClusterInit, localAttachments, remoteAttachments } from './control/index.js'
 export {
   currentImagesJson,
+  failedPages,
   listImageUpdates,
   listRehearsals,
   listServingRevisions,

@@ -47,6 +47,8 @@ export interface TaskExit {
 export interface ObservedTask {
   /** The TCP ports on which it listens, other than on loopback; null if they cannot be read. */
   readonly ports: readonly number[] | null
+  /** The sockets on which it listens on loopback, such as "127.0.0.1:80". */
+  readonly loopbackSockets?: readonly string[]
   /** An advisory health check counts only once it has passed. */
   readonly hasHealthCheck: boolean
 }

@@ -11,6 +11,7 @@ export * from './failover/index.js'
 export {
   createGateway,
   type GatewaySupervisor,
+  loopbackSockets,
   type RouteStats,
   reachablePorts,
   readSockets,

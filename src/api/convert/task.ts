@@ -1,6 +1,7 @@
 import { FirstHealthCheck, type NetworkAttachment, type Task, TaskEndReason, TaskReadiness, TaskState } from '#proto'
 import type { TaskJson, TaskNetworkJson, TaskStatusJson, TaskSummaryJson } from '../../common/api/task.js'
 import { awaitsResponse, isStartingUp, startupText } from '../../common/rules/startup.js'
+import { isUnverified, verificationText } from '../../common/rules/verification.js'
 import { annotationsJson, driverJson, metaJson, timeJson, versionJson } from './proto.js'
 import { ipamConfigJson, networkSpecJson } from './swarm.js'
 import { genericJson, portJson, taskSpecJson } from './task-spec.js'
@@ -63,8 +64,8 @@ export function taskJson(t: Task): TaskJson {
       ...(t.blockedStop ? { StopBlocked: true } : {}),
       ...(s?.readiness
         ? { NotReady: NOT_READY[s.readiness] }
-        : isStartingUp(t)
-          ? { NotReady: awaitsResponse(t) ? 'response' : 'port' }
+        : isStartingUp(t) || (t.status?.state === TaskState.TASK_RUNNING && isUnverified(t))
+          ? { NotReady: awaitsResponse(t) || !isStartingUp(t) ? 'response' : 'port' }
           : {}),
       ...(s?.firstHealthCheck ? { FirstHealthCheck: FIRST_HEALTH_CHECKS[s.firstHealthCheck] } : {}),
       ...(s?.isStable ? { Stable: true } : {}),
@@ -105,7 +106,9 @@ export const taskSummaryJson = (t: Task, isUpToDate: boolean): TaskSummaryJson =
 /** Docker's client shows nothing else, so this also says why a task is not stopped. */
 function errorJson(task: Task): Pick<TaskStatusJson, 'Err'> {
   const { status, blockedStop: stop } = task
-  const closed = isStartingUp(task) && `not ready: it ${startupText(task)}`
+  const closed = isStartingUp(task)
+    ? `not ready: it ${startupText(task)}`
+    : task.status?.state === TaskState.TASK_RUNNING && isUnverified(task) && `not ready: ${verificationText(task)}`
   const error = status?.err || closed || (stop && (stop.isTransient ? stop.cause : `${stop.cause}: ${stop.remedy}`))
   return error ? { Err: error } : {}
 }

@@ -24,7 +24,7 @@ import type { CopyRequestJson, ManifestJson } from '../../common/api/project.js'
 import { type CheckoutJson, PHASE_STATES, type PhaseName, type PlanJson } from '../../common/api/project-plan.js'
 import { conflict, forbidden, invalid, ShoalError, STACK_LABEL } from '../../common/index.js'
 import { conditionJson } from '../../common/rules/service-condition.js'
-import { rehearsalJson } from '../../manager/index.js'
+import { failedPages, rehearsalJson } from '../../manager/index.js'
 import { clientOf } from '../audit/subject.js'
 import { object, strictObject } from '../body.js'
 import { API_VERSION, type ApiModules } from '../contract.js'
@@ -143,6 +143,7 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
     return {
       ...deploymentJson(deployment),
       Rehearsal: rehearsalJson(deployment),
+      FailedPages: failedPages(deployment),
       DataRevision: stacks().dataRevision(deployment),
       DataMismatch: stacks().dataMismatch(deployment),
       Services: steps.map(stepJson),

@@ -1,4 +1,5 @@
 // The routes by which the leader probes the tasks of a rehearsed deploy: their pages and ports, and the paths that visitors use.
+
 import { once } from 'node:events'
 import { get, type IncomingHttpHeaders, type IncomingMessage } from 'node:http'
 import { connect } from 'node:http2'
@@ -12,6 +13,7 @@ import {
   urlOfCheck,
 } from '../../common/api/rehearsal.js'
 import { conflict, ShoalError } from '../../common/index.js'
+import { loopbackText } from '../../common/rules/listening.js'
 import { pageAssets } from '../../common/rules/page-assets.js'
 import type { ContainerView } from '../../engine/index.js'
 import { strictObject } from '../body.js'
@@ -25,6 +27,7 @@ const BODY = {
   HTTPS: 'boolean',
   H2C: 'boolean',
   ReadsPage: 'boolean',
+  AsVisitor: 'boolean',
 } as const
 /** How long a task has for the headers of its response, in ms, as with a gateway's check. */
 const TIMEOUT_MS = 9000
@@ -67,7 +70,11 @@ export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
         const container = m.engine.containers.get(params.id)
         const response = await (m.checkContainer?.(container, check, abort.signal) ??
           responseOf(container, check, abort.signal))
-        if (response === null) return { Failure: 'no connection', IsClosed: true }
+        if (response === null) {
+          const socket = check.AsVisitor && (await loopbackSocket(m, container, check.Port))
+          if (socket) return { Failure: `it ${loopbackText(socket)}`, IsClosed: true, IsOnLoopback: true }
+          return { Failure: 'no connection', IsClosed: true }
+        }
         const { status, page } = response
         return {
           Failure: status < 400 ? '' : `status ${status}`,
@@ -84,6 +91,10 @@ export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
     },
   )
 }
+
+/** Returns the socket on loopback on which the container listens for this port, such as "127.0.0.1:80". */
+const loopbackSocket = async (m: ApiModules, container: ContainerView, port: number): Promise<string | undefined> =>
+  (await m.containerLoopbackSockets?.(container))?.find((socket) => socket.endsWith(`:${port}`))
 
 /**
  * Returns the HTTP status of a check, or null if the port is closed. A check without a path passes once it has
@@ -102,7 +113,7 @@ async function responseOf(
   check: DomainCheckJson,
   signal: AbortSignal,
 ): Promise<CheckResponse | null> {
-  const socket = await connectToContainer(container, check.Port).catch(() => null)
+  const socket = await connectToContainer(container, check.Port, { skipsLoopback: check.AsVisitor }).catch(() => null)
   if (socket && check.Path !== '') return sendRequest(socket, check, signal)
   socket?.destroy()
   return socket && { status: 200 }
@@ -112,7 +123,7 @@ async function responseOf(
 export async function sendRequest(socket: Duplex, check: DomainCheckJson, signal: AbortSignal): Promise<CheckResponse> {
   const { Path: path, Host: host } = check
   const headers = {
-    accept: '*/*',
+    accept: check.AsVisitor ? 'text/html,*/*;q=0.8' : '*/*',
     'user-agent': 'Shoal-Check',
     'x-forwarded-host': host,
     'x-forwarded-proto': check.HTTPS ? 'https' : 'http',

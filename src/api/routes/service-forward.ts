@@ -71,11 +71,16 @@ function portOf(query: Query): number {
 }
 
 /** Connects from inside the container's network namespace: to loopback, or else to one of the container's own addresses. */
-export async function connectToContainer({ name, state, endpoints }: ContainerView, port: number): Promise<Socket> {
+export async function connectToContainer(
+  { name, state, endpoints }: ContainerView,
+  port: number,
+  { skipsLoopback }: { readonly skipsLoopback?: boolean | undefined } = {},
+): Promise<Socket> {
   if (state.pid <= 0) throw conflict('notRunning', `task ${name} has stopped: connect again`)
   const own = [...endpoints.values()].flatMap(({ record }) => [record?.ipv4Address, record?.ipv6Address])
   const errors: Error[] = []
-  for (const address of ['127.0.0.1', '::1', ...own.flatMap((cidr) => cidr?.split('/')[0] || [])]) {
+  const addresses = own.flatMap((cidr) => cidr?.split('/')[0] || [])
+  for (const address of skipsLoopback && addresses.length > 0 ? addresses : ['127.0.0.1', '::1', ...addresses]) {
     try {
       return await connectInNamespace(`${procDirectory(state.pid)}/ns/net`, address, port)
     } catch (error) {

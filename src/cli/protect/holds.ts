@@ -1,15 +1,17 @@
 // Translates `shoal protect --hold` into labels. Pure.
 import { checkHoldValue, HOLD_LABEL, holdMsOf, isNoHold } from '../../common/rules/request-hold.js'
-import type { Project } from '../../compose/index.js'
+import type { Project, Service } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import { checkFlag } from '../deploy/check-flag.js'
-import { holdOf } from '../deploy/start-first.js'
 import { allServices } from './services.js'
 import type { LabelEdit } from './shoal-file.js'
 import type { Protection } from './summary.js'
 
 /** The value for a service without the label, whose hold follows the expected restart. */
 const AUTO_HOLD = 'auto'
+
+/** The value of the service's label `shoal.domain.hold`. */
+const holdOf = ({ deploy, labels }: Service): string | undefined => deploy?.labels?.[HOLD_LABEL] ?? labels?.[HOLD_LABEL]
 
 /** Returns the hold of each service with a domain: a duration, "none" or "auto". The flag applies to all of them. */
 export function changedHolds(project: Project, routes: Protection['routes'], flag?: string): Map<string, string> {

@@ -162,6 +162,7 @@ export const pathLines = ({ Paths = [], Error: error, RollbackError }: Deploymen
 const failureText = (stack: string, deployment: DeploymentJson): string =>
   [
     stateText(stack, deployment),
+    ...(deployment.FailedPages ?? []).map((page) => `  ${printable(page)}`),
     ...pathLines(deployment),
     ...phaseLines(deployment),
     ...rehearsalLines(deployment),

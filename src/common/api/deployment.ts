@@ -82,9 +82,9 @@ export interface DeploymentJson {
    */
   readonly DataRevision?: number
   /** The cause of the problem `data_release_mismatch`, if the deployment's rollback has left one. Lists omit the field. */
+  readonly DataMismatch?: string
   /** The pages that have failed in production, such as "shop.example.com/cart: status 500". */
   readonly FailedPages?: readonly string[] | undefined
-  readonly DataMismatch?: string
   /** The results of the writable paths. The field is absent if the deployment concerns none. */
   readonly Paths?: readonly PathJson[]
   /** The phases of a project's deployment that does more than update services. Some go on after it has ended. */

@@ -42,6 +42,8 @@ export interface DomainCheckResult {
   readonly Failure: string
   /** Whether the container has accepted no connection. */
   readonly IsClosed: boolean
+  /** With `AsVisitor`: whether the container accepts connections on that port only on loopback. */
+  readonly IsOnLoopback?: boolean
   /** The status of the response, if there was one. */
   readonly Status?: number
   readonly Page?: PageJson
@@ -71,10 +73,14 @@ export interface ContainerPorts {
 export interface RoutePaths {
   /** The domain, with the path of the route. */
   readonly Route: string
-  /** The pages that visitors have read. */
+  /** The paths that clients have read. */
   readonly Paths: readonly PathCount[]
   /** The paths to which programs other than browsers have written, or have sent a token. */
   readonly ApiPaths: readonly PathCount[]
+  /** The pages that browsers have opened: GET requests that accept HTML, and have got 200. Absent before 0.10.0. */
+  readonly Pages?: readonly PathCount[]
+  /** For a wildcard: the name at which browsers have opened most pages. `Pages` are those of that name. */
+  readonly Host?: string
 }
 
 export interface PathCount {

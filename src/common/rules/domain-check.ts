@@ -8,4 +8,6 @@ export interface DomainCheckJson {
   readonly H2C: boolean
   /** Whether the result also describes the response, in `Page`. */
   readonly ReadsPage?: boolean
+  /** Whether the request accepts HTML as a browser's does, and goes to an address that a gateway can reach. Since 0.10.0. */
+  readonly AsVisitor?: boolean
 }

@@ -35,6 +35,13 @@ export const closedPortText = (task: Task, port: number): string =>
 
 /** For messages: " (it listens on 3000)"; "" if the task has no open port. */
 export function openPortsText({ status }: Task): string {
+  const [socket] = status?.startup?.loopbackSockets ?? []
+  if (socket) return ` (it ${loopbackText(socket)})`
   const open = status?.listening?.ports.slice(0, 5) ?? []
   return open.length > 0 ? ` (it listens on ${open.join(', ')})` : ''
 }
+
+export const LOOPBACK_TEXT = 'listens only on'
+
+/** For messages about a task, with a socket such as "127.0.0.1:80". */
+export const loopbackText = (socket: string): string => `${LOOPBACK_TEXT} ${socket}, and has to listen on 0.0.0.0`

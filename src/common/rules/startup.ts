@@ -6,7 +6,7 @@ import type { DomainCheckJson } from './domain-check.js'
 import { CHECK_LABEL, DOMAIN_LABEL, labelEntries, PROTOCOL_LABEL, TLS_LABEL } from './domain-labels.js'
 import { parseRoute } from './domain-route.js'
 import { FIRST_LISTEN_WAIT_MS, missingFirstPort } from './first-start.js'
-import { awaitsPort, closedPort, closedPortText } from './listening.js'
+import { awaitsPort, closedPort, closedPortText, openPortsText } from './listening.js'
 
 /** The first port of Linux's default ephemeral range, from which a program gets a port that it has not chosen. */
 export const EPHEMERAL_PORT_MIN = 32_768
@@ -111,7 +111,7 @@ export function startupText(task: Task): string {
   if (awaitsPort(task)) return closedPortText(task, closedPort(task)!)
   if (awaitsResponse(task)) return rootText(task.status!.startup!.rootStatus)
   if (requiredPorts(task).length > 0) return `has not opened ${portsText(requiredPorts(task))}`
-  return `does not listen on port ${task.startupProbe?.ports[0]} yet, as it did before`
+  return `does not listen on port ${task.startupProbe?.ports[0]} yet, as it did before${openPortsText(task)}`
 }
 
 /** For messages: "answers / with status 503". */

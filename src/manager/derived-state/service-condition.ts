@@ -15,6 +15,7 @@ import {
   toleratedError,
 } from '../../common/rules/service-condition.js'
 import { awaitsResponse, isStartingUp, isStartupOverdue, startupText } from '../../common/rules/startup.js'
+import { isUnverified } from '../../common/rules/verification.js'
 import { awaitsAddresses, isAddressJob } from '../objects/address-job.js'
 import { effectiveConstraints, matchesConstraints } from '../objects/constraints.js'
 import { failuresInRow, isCrashLoop } from '../objects/crash-loop.js'
@@ -258,6 +259,8 @@ class SlotSummary {
 
   /** Notes what a running task waits for whose domains have open ports. */
   #explainStartup(task: Task): void {
+    if (isUnverified(task) && task.verification!.message && !isStartupOverdue(task))
+      this.awaitedPort ||= `waiting for the pages of a new task: ${task.verification!.message}`
     if (!isStartingUp(task)) return
     const text = startupText(task)
     const remedy = awaitsResponse(task) ? ' (if that is intended, name a path that answers in shoal.domain.check)' : ''

@@ -1,9 +1,9 @@
 // A manager drops the fields and objects that it does not know. `requireManagers` refuses a feature while such a manager
 // exists, and this refuses such a manager once the feature is in use.
 
-import { isDeploying } from '../objects/stack.js'
 import { conflict } from '../../common/index.js'
 import { type FeatureName, versionNeededFor } from '../../common/rules/features.js'
+import { isDeploying } from '../objects/stack.js'
 import type { ReadView } from '../objects/store-contract.js'
 
 interface StoredFeature {

@@ -1,6 +1,6 @@
-import { type Node, NodeState, type Task, TaskReadiness, TaskState } from '#proto'
+import { type Node, NodeState, type Task, TaskReadiness, TaskState, VerificationState } from '#proto'
 import { isOfProject } from '../../common/rules/listening.js'
-import { isUnready, isWanted } from '../objects/index.js'
+import { createdMs, isUnready, isWanted } from '../objects/index.js'
 
 /**
  * The state of a task's endpoints, as sent to the nodes. `ready`: it gets new connections. `notReady`: it only keeps its
@@ -13,7 +13,8 @@ type NodeHealth = 'unresponsive' | 'down'
 
 /**
  * `healthy`: serves, on a node that sends heartbeats. `suspect`: serves, on a node that does not, or will again after a
- * backup. `lost`: was running when its node went down, and is being replaced. `firstStart`: see `isInFirstStart`.
+ * backup. `lost`: was running when its node went down, and is being replaced. `firstStart`: see `isInFirstStart`; also a task
+ * whose pages have yet to be verified, since those may call back into its service.
  */
 type Condition = 'healthy' | 'suspect' | 'lost' | 'firstStart' | 'notReady' | 'removed'
 
@@ -21,6 +22,8 @@ interface ServiceTasks {
   readonly healthy: Set<string>
   /** Suspect and lost tasks, and those in their first start. They get connections only while no task is healthy. */
   readonly fallback: Set<string>
+  /** The healthy tasks that a verified update has created. They get the connections of the tasks that they replace. */
+  readonly successors: Map<string, Task>
 }
 
 /**
@@ -41,7 +44,10 @@ export class TaskAvailability {
     const entry = this.#tasks.get(taskId)
     if (!entry) return 'removed'
     const { task, condition } = entry
-    if (condition === 'healthy') return 'ready'
+    if (condition === 'healthy') {
+      const { successors } = this.#services.get(task.serviceId)!
+      return successors.values().some((successor) => replaces(successor, task)) ? 'notReady' : 'ready'
+    }
     if (condition === 'notReady' || condition === 'removed') return condition
     if (this.#services.get(task.serviceId)?.healthy.size) return 'notReady'
     return condition === 'firstStart' ? 'internal' : 'ready'
@@ -52,10 +58,12 @@ export class TaskAvailability {
     const old = this.#tasks.get(id)
     const serviceId = (task ?? old?.task)?.serviceId
     if (serviceId === undefined) return []
-    const service = this.#services.get(serviceId) ?? { healthy: new Set(), fallback: new Set() }
+    const service = this.#services.get(serviceId) ?? { healthy: new Set(), fallback: new Set(), successors: new Map() }
     const hadHealthy = service.healthy.size > 0
     service.healthy.delete(id)
     service.fallback.delete(id)
+    const earlierState = service.successors.get(id)?.verification?.state
+    service.successors.delete(id)
     if (old) this.#remove(old.task)
     if (task) {
       // A removed task must not return when its replacement restarts, or when its node does.
@@ -71,7 +79,11 @@ export class TaskAvailability {
       }
     if (hasHealthy || service.fallback.size > 0) this.#services.set(serviceId, service)
     else this.#services.delete(serviceId)
-    return others.map((other) => other.task)
+    const isSwitch = earlierState !== service.successors.get(id)?.verification?.state
+    const switched = isSwitch
+      ? [...service.healthy].flatMap((other) => (other === id ? [] : this.#tasks.get(other)!))
+      : []
+    return [...others, ...switched].map((other) => other.task)
   }
 
   /** Returns the tasks whose availability may have changed. */
@@ -95,6 +107,7 @@ export class TaskAvailability {
   #add(task: Task, condition: Condition, service: ServiceTasks): void {
     this.#tasks.set(task.id, { task, condition })
     this.#tasksOfNode.getOrInsertComputed(task.nodeId, () => new Set<string>()).add(task.id)
+    if (condition === 'healthy' && task.verification) service.successors.set(task.id, task)
     if (condition === 'healthy') service.healthy.add(task.id)
     else if (condition !== 'notReady' && condition !== 'removed') service.fallback.add(task.id)
   }
@@ -105,6 +118,12 @@ export class TaskAvailability {
     if (ofNode?.delete(id) && ofNode.size === 0) this.#tasksOfNode.delete(nodeId)
   }
 }
+
+/** Whether a verified task gets new connections in place of an earlier one. On trial, it gets those of its whole service. */
+const replaces = (successor: Task, task: Task): boolean =>
+  createdMs(task) < createdMs(successor) &&
+  (successor.verification!.state === VerificationState.VERIFICATION_TRIAL ||
+    (task.slot || task.nodeId) === (successor.slot || successor.nodeId))
 
 const healthOf = ({ status }: Node): NodeHealth | undefined =>
   status?.state === NodeState.NODE_DOWN ? 'down' : status?.unresponsive ? 'unresponsive' : undefined
@@ -126,7 +145,11 @@ function conditionOf(task: Task, node: NodeHealth | undefined): Condition {
   if (task.spec?.attachment) return isWanted(task) ? 'healthy' : 'notReady'
   const isRunning = task.status?.state === TaskState.TASK_RUNNING
   const isSuspended = task.status?.readiness === TaskReadiness.READINESS_SUSPENDED
+  const verification = isWanted(task) ? task.verification?.state : undefined
+  if (verification === VerificationState.VERIFICATION_FAILED) return 'notReady'
   if (!node && isInFirstStart(task)) return 'firstStart'
+  if (verification === VerificationState.VERIFICATION_PENDING)
+    return isRunning && !isUnready(task) && !node ? 'firstStart' : 'notReady'
   if (isWanted(task)) return !isRunning || isUnready(task) ? 'notReady' : node || isSuspended ? 'suspect' : 'healthy'
   if (node !== 'down') return 'notReady'
   return isRunning && task.desiredState === TaskState.TASK_SHUTDOWN ? 'lost' : 'removed'

@@ -3,6 +3,7 @@
 import { type Node, type Task, TaskEndReason, TaskReadiness, TaskState, type TaskStatus } from '#proto'
 import { isStartingUp } from '../../common/rules/startup.js'
 import { UNHEALTHY_ERROR } from '../../common/rules/unhealthy.js'
+import { isUnverified } from '../../common/rules/verification.js'
 import { ENFORCER_MESSAGE, isTerminal, isWanted, stateOf } from './task.js'
 
 /** Whether the task runs, and is meant to. */
@@ -16,10 +17,11 @@ export const isUnready = (task: Task): boolean =>
     task.status?.readiness === TaskReadiness.READINESS_PAUSED)
 
 /** Whether the task runs and works. A backup may have suspended it for a moment. */
-export const isReady = (task: Task): boolean => isRunning(task) && !isUnready(task) && !isStartingUp(task)
+export const isReady = (task: Task): boolean =>
+  isRunning(task) && !isUnready(task) && !isStartingUp(task) && !isUnverified(task)
 
-/** Whether the task has run for its monitor period. It may have ended since. */
-export const isStable = (task: Task): boolean => task.status?.isStable ?? false
+/** Whether the task has run for its monitor period. It may have ended since. One that is not verified has not worked yet. */
+export const isStable = (task: Task): boolean => (task.status?.isStable ?? false) && !isUnverified(task)
 
 /** Whether the task's host has rebooted since it began to run. A node registers before it reports that its tasks have ended. */
 export function isFromEarlierBoot(task: Task, node: Node | null): boolean {

@@ -357,7 +357,7 @@ function sizeOf(view: ReadView, serviceId: string, limit: number): number {
 function concernsPlans(old: Task, task: Task): boolean {
   if (old.desiredState !== task.desiredState || old.nodeId !== task.nodeId || old.replace !== task.replace) return true
   if (old.status?.readiness !== task.status?.readiness || isStartingUp(old) !== isStartingUp(task)) return true
-  if (old.hold?.isDrained !== task.hold?.isDrained) return true
+  if (old.hold?.isDrained !== task.hold?.isDrained || old.verification?.state !== task.verification?.state) return true
   if (isWaitingForVolume(task)) return true
   // A stop-first update or a drain waits until this task is prepared. Its wait for dependencies is timed from then.
   const isAwaited = task.predecessorId !== '' || task.awaitsDependencies

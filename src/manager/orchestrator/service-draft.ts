@@ -51,7 +51,9 @@ import {
   dependenciesOf,
   dependencyWait,
   hasUnavailableDependency,
+  initialVerification,
   isToleratedExit,
+  verifyingDeployment,
 } from '../project-policy/index.js'
 import { type ErrorLimitResult, errorLimitResult } from '../releases/index.js'
 import {
@@ -227,6 +229,8 @@ export class ServiceDraft {
   updateRules(isRollback: boolean): UpdateRules {
     const rules = rulesFor(this.service, isRollback)
     if (this.#hasExclusiveWriter) return { ...rules, order: UpdateOrder.STOP_FIRST }
+    if (verifyingDeployment(this.view, this.service)?.entry.startsFirst)
+      return { ...rules, order: UpdateOrder.START_FIRST }
     return this.#needsAllReplicas() ? { ...rules, order: replacementOrder(this.service) } : rules
   }
 
@@ -429,7 +433,8 @@ export class ServiceDraft {
     const compared = previous ?? this.#slots.values().next().value?.at(-1)
     const probe = startupProbeAfter(this.view, service, compared)
     const startupProbe = withFirstStart(this.view, { service, previous: compared, probe })
-    const probed = startupProbe ? { ...located, startupProbe } : located
+    const verification = old || !startupProbe ? null : initialVerification(this.view, service)
+    const probed = startupProbe ? { ...located, startupProbe, verification } : located
     const isAdvisory = hasAdvisoryHealthCheck(this.view, service)
     const task = withRecoveryOf(previous, isAdvisory ? { ...probed, hasAdvisoryHealthCheck: true } : probed)
     this.#created.add(task.id)

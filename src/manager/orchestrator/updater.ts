@@ -145,7 +145,9 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
     return refusal === null && down++ < rules.parallelism
   }
   const overlapping = yield* filterInSteps(mixed, (slot) =>
-    rules.order === UpdateOrder.STOP_FIRST ? !finishStopFirst(draft, slot, mayStop) : !finishStartFirst(draft, slot),
+    rules.order === UpdateOrder.STOP_FIRST && !hasStartedFirst(slot)
+      ? !finishStopFirst(draft, slot, mayStop)
+      : !finishStartFirst(draft, slot),
   )
   // A failed slot is dirty again if its old task was kept and the restart policy has given up on the new one.
   const remaining = yield* filterInSteps(dirty, (s) => !memory.failed.has(s.key))
@@ -195,6 +197,10 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
   }
   if (dirty.length + mixed.length + busy === 0) yield* complete(draft, slots, memory, rules, isRollback)
 }
+
+/** Whether a deployment has started the slot's new task beside the old one. The old one stays also if that deployment has ended. */
+const hasStartedFirst = ({ clean, stale }: SlotView): boolean =>
+  clean.some((task) => task.verification?.startsFirst && stale.every((old) => createdMs(old) <= createdMs(task)))
 
 /** Whether an updated slot had no running task, and its new one has found no node or address. */
 const isUnplaced = ({ key, clean, stale }: SlotView, memory: UpdateProgress): boolean =>

@@ -1,7 +1,9 @@
 // Decides which services have their requests held, and for which restarts (docs/internals/gateway.md, "Holds"). Pure.
-import { OperationState, type Service, type Task } from '#proto'
+
+import { type Deployment, OperationState, type Service, type Task } from '#proto'
 import { isOfProject } from '../../common/rules/listening.js'
-import { expectedHoldMs, HOLD_LABEL, holdMsOf, isNoHold } from '../../common/rules/request-hold.js'
+import { expectedHoldMs, HOLD_LABEL, HOLD_MS_MAX, holdMsOf, isNoHold } from '../../common/rules/request-hold.js'
+import { HIDDEN_ERROR_MS } from '../../common/rules/verification.js'
 import { groupOf } from '../../common/rules/volume-kind.js'
 import { isCrashLoop } from '../objects/crash-loop.js'
 import { usesGateway } from '../objects/gateway.js'
@@ -11,6 +13,8 @@ import type { ReadView } from '../objects/store-contract.js'
 import { isJob, isWanted } from '../objects/task.js'
 import { isRunning, isStable } from '../objects/task-health.js'
 import { closureId } from './data-restores.js'
+import { readyLimitMs } from './deployment-deadlines.js'
+import { phaseNamed } from './phases.js'
 import { isWorker, keepsData, runningOrder } from './stop-order.js'
 
 type View = Pick<ReadView, 'get' | 'list' | 'byName' | 'tasksOfService'>
@@ -76,10 +80,25 @@ export function holdLimitMs(view: View, service: Service): number {
   return isRestartPlanned(view, service) ? plannedHoldMs(view, stackOf(service.spec)) : 0
 }
 
-/** Returns the limit that follows from the start on a rehearsal's copy, and from the project's last restart, in ms. */
+/**
+ * Returns the limit that follows from the start on a rehearsal's copy, and from the project's last restart, in ms. In a verified
+ * update, requests also wait for the verdict, which that restart may follow as the rollback.
+ */
 export function plannedHoldMs(view: View, stack: string): number {
-  const rehearsal = view.list('deployment').find((d) => d.stack === stack && isDeploying(d))?.project?.rehearsal
-  return expectedHoldMs(Math.max(rehearsal?.startMs ?? 0, view.get('projectRecord', stack)?.restartMs ?? 0))
+  const deployment = view.list('deployment').find((d) => d.stack === stack && isDeploying(d))
+  const restartMs = Math.max(
+    deployment?.project?.rehearsal?.startMs ?? 0,
+    view.get('projectRecord', stack)?.restartMs ?? 0,
+  )
+  return Math.min(HOLD_MS_MAX, expectedHoldMs(restartMs) + Math.ceil(verdictMs(deployment) / 1000) * 1000)
+}
+
+/** Returns how long a deployment may take to find that its release fails, in ms. */
+function verdictMs(deployment: Deployment | undefined): number {
+  if (!deployment?.verification || deployment.options?.rollbackTo) return 0
+  const { mayHaveMigrated, startLimitMs } = deployment.verification
+  if (phaseNamed(deployment, 'stop')) return readyLimitMs(deployment)
+  return HIDDEN_ERROR_MS + (mayHaveMigrated ? 0 : startLimitMs)
 }
 
 /** Whether the routes of the service's stack may wait for it while it restarts. */

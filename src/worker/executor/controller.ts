@@ -35,7 +35,13 @@ import { expandContainerSpec, type FetchSecret, taskName, withDriverSecrets } fr
 import { filesOf, type TaskFiles } from '../dependencies/task-files.js'
 import { drainTask } from '../gateway/drain.js'
 import { waitForListener } from '../gateway/readiness.js'
-import { gatewayAddressOf, listeningPorts, reachablePorts, readSockets } from '../gateway/task-sockets.js'
+import {
+  gatewayAddressOf,
+  listeningPorts,
+  loopbackSockets,
+  reachablePorts,
+  readSockets,
+} from '../gateway/task-sockets.js'
 import type { ImageDistribution } from '../images/index.js'
 import { checkProjectFilesOwner } from '../images/project-files.js'
 import { TASK_LABEL } from '../task-label.js'
@@ -502,7 +508,8 @@ export class ContainerController implements TaskController {
     const requirement = this.#task.startupProbe?.portRequirement
     const wasSeen = requirement === PortRequirement.PORTS_ANY || requirement === PortRequirement.PORTS_PREFERRED
     if (isUncertain && !wasSeen) return { ports: null, hasHealthCheck }
-    return { ports: isUp(c) ? reachablePorts(await readSockets(c.state.pid)) : [], hasHealthCheck }
+    const sockets = isUp(c) ? await readSockets(c.state.pid) : ''
+    return { ports: reachablePorts(sockets), loopbackSockets: loopbackSockets(sockets), hasHealthCheck }
   }
 
   async storeSettings(): Promise<StoreSettings[] | null> {

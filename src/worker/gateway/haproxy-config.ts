@@ -9,7 +9,7 @@ import { BATCH_FILE, batchScript } from './haproxy-batch-script.js'
 import { FRONTEND_DEFAULTS, HOLD_RULES, holdSections } from './haproxy-hold.js'
 import { HOLD_FILE, holdScript } from './haproxy-hold-script.js'
 import { backendName, CLOSED_BACKEND, mapsOf, routeField } from './haproxy-maps.js'
-import { PATH_RULES, PATH_SECTIONS } from './haproxy-paths.js'
+import { LOCAL_PEER, PATH_RULES, pathSections } from './haproxy-paths.js'
 import { RESPONSE_RULES, RESPONSE_SECTIONS } from './haproxy-responses.js'
 import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, H2_WINDOW_BYTES, HEADERS_MAX } from './options.js'
 import type { Host, ProxyState, Route } from './proxy-state.js'
@@ -79,7 +79,7 @@ export function renderFiles(
         CHECK_FRONTEND,
         ...accessSections(state),
         ...RESPONSE_SECTIONS,
-        ...PATH_SECTIONS,
+        ...pathSections(SOCKETS_DIR),
         ...holdSections(SOCKETS_DIR),
         ...backendSections(state),
       ]),
@@ -100,6 +100,7 @@ global
   stats socket ${SOCKETS_DIR}/${ADMIN_SOCKET} mode 600 level admin
   fd-hard-limit 200000
   hard-stop-after 24h
+  ${LOCAL_PEER}
   ssl-load-extra-files none
   ssl-default-bind-options ssl-min-ver TLSv1.2
   ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20

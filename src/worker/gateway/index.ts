@@ -9,7 +9,7 @@ import { ProxyFiles } from './proxy-files.js'
 import { GatewaySupervisor, type SupervisorModules } from './supervisor.js'
 
 export type { RouteStats } from './contract.js'
-export { reachablePorts, readSockets, readUnixListeners } from './task-sockets.js'
+export { loopbackSockets, reachablePorts, readSockets, readUnixListeners } from './task-sockets.js'
 export { TrafficMeter } from './traffic.js'
 export type { GatewaySupervisor }
 

@@ -23,7 +23,6 @@ import { RETRY, STATUS_INTERVAL_MS, UPGRADE_CHECK_MS } from './options.js'
 import type { DesiredState } from './proxy-state.js'
 import { StreamCloser } from './stream-closer.js'
 import type { Ping } from './task-probes.js'
-import { WaitMeter } from './wait-meter.js'
 
 export interface SupervisorModules {
   readonly clock: Clock
@@ -63,7 +62,6 @@ export class GatewaySupervisor {
   readonly #stop = new AbortController()
   readonly #failing: FailingRouteMonitor
   readonly #holds: HoldMonitor
-  readonly #waits: WaitMeter
   readonly #streams: StreamCloser
 
   constructor(
@@ -72,7 +70,6 @@ export class GatewaySupervisor {
   ) {
     const { clock } = modules
     this.#holds = new HoldMonitor({ clock, stats: () => proxy.stats(), onChange: () => this.#report() })
-    this.#waits = new WaitMeter({ clock, stats: () => proxy.stats(), onChange: () => this.#report() })
     this.#streams = new StreamCloser(proxy, clock)
     this.#failing = new FailingRouteMonitor({
       clock,
@@ -98,7 +95,6 @@ export class GatewaySupervisor {
     this.#stop.abort()
     this.#failing.stop()
     this.#holds.stop()
-    this.#waits.stop()
     await this.#mutex.idle()
     this.modules.barrierSocket?.barriers.stop()
     await this.modules.barrierSocket?.close()
@@ -126,7 +122,6 @@ export class GatewaySupervisor {
         failingRoutes: this.#failing.routes,
         unreachableRoutes: this.#unreachableRoutes,
         drainedHoldIds: this.#holds.drainedIds,
-        longWaits: this.#waits.longWaits,
       }
     )
   }
@@ -237,7 +232,6 @@ export class GatewaySupervisor {
       const status = isGateway ? await this.proxy.apply(desired, signal) : null
       this.#setStatus(status && GatewayStatus.create(status))
       this.#holds.update([...this.#domains.values()])
-      this.#waits.update([...this.#domains.values()])
       this.#streams.update(desired?.endpoints ?? [])
       this.#failures = 0
       this.#timer?.cancel()

@@ -53,6 +53,16 @@ export function reachablePorts(list: string): number[] {
   return [...new Set(ports)].sort((a, b) => a - b)
 }
 
+/** The list's sockets that listen on loopback, such as "127.0.0.1:80" and "[::1]:80". Pure. */
+export const loopbackSockets = (list: string): string[] =>
+  parse(list).flatMap(({ state, local }) => {
+    const [address = '', port = ''] = local.split(':')
+    if (state !== LISTEN_STATE || !isLoopback(address)) return []
+    const bytes = Buffer.from(address, 'hex')
+    const last = (endianness() === 'LE' ? bytes.swap32() : bytes).subarray(-4)
+    return `${last[0] === 127 ? last.join('.') : '[::1]'}:${Number.parseInt(port, 16)}`
+  })
+
 /** Whether a listed address is in 127.0.0.0/8, also mapped to IPv6, or is ::1. The list has 32-bit words in the host's byte order. */
 function isLoopback(listed: string): boolean {
   const bytes = Buffer.from(listed, 'hex')

@@ -3,7 +3,7 @@ import { StartupWait, type Task, TaskStartup } from '#proto'
 import type { DomainCheckJson } from '../../common/api/rehearsal.js'
 import { type Clock, millisOf } from '../../common/index.js'
 import { missingFirstPort } from '../../common/rules/first-start.js'
-import { closedPort, isOfProject, PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
+import { closedPort, domainPorts, isOfProject, PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
 import {
   failsCheck,
   hasBrokenRoot,
@@ -17,7 +17,7 @@ import {
   startupRequests,
   startupWait,
 } from '../../common/rules/startup.js'
-import type { TaskController } from '../contract.js'
+import type { ObservedTask, TaskController } from '../contract.js'
 
 /** How often a task is observed until it is ready, in ms. The interval grows with the time that it has run. */
 const STARTING_POLL_MIN_MS = 500
@@ -99,7 +99,7 @@ export class StartupWatch {
     const task = this.modules.task()
     const required = requiredPorts(task)
     // After an error the task counts as ready, as one whose ports cannot be read, unless it has to open one.
-    const unknown = { ports: required.length > 0 ? [] : null, hasHealthCheck: before.hasHealthCheck }
+    const unknown: ObservedTask = { ports: required.length > 0 ? [] : null, hasHealthCheck: before.hasHealthCheck }
     const seen = await controller.observe!().catch(() => unknown)
     this.#hasPorts = seen.ports !== null
     const ports = [
@@ -134,8 +134,15 @@ export class StartupWatch {
     const isDone = wait === StartupWait.STARTUP_DONE
     // After a slow start, an error gets its own time to end.
     if (isWaiting && isDone && rootStatus !== 404) this.#requestingSinceMs = null
+    const ofDomains = domainPorts(task.serviceAnnotations, task.spec)
+    // A service without a domain may move one of several ports to loopback on purpose.
+    const expected = ofDomains.length > 0 ? ofDomains : ports.length === 0 ? (task.startupProbe?.ports ?? []) : []
+    const loopbackSockets = expected.flatMap(
+      (port) => (!ports.includes(port) && seen.loopbackSockets?.find((socket) => socket.endsWith(`:${port}`))) || [],
+    )
     return {
       wait,
+      loopbackSockets,
       isOverdue: !isDone && runningMs >= PORT_TIMEOUT_MS,
       hasHealthCheck: seen.hasHealthCheck,
       lacksFirstPort: seen.ports !== null && missingFirstPort(ports, task.startupProbe) !== '',

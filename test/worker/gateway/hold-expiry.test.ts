@@ -5,7 +5,6 @@ import type { HoldStats } from '../../../src/worker/gateway/contract.js'
 import { FailingRouteMonitor } from '../../../src/worker/gateway/failing-routes.js'
 import { withHolds } from '../../../src/worker/gateway/holds.js'
 import { initialState, type ProxyState } from '../../../src/worker/gateway/proxy-state.js'
-import { WaitMeter } from '../../../src/worker/gateway/wait-meter.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 
 test('nothing extends a hold, and only another hold of the leader follows one that has expired', (t) => {
@@ -72,39 +71,4 @@ test('a long hold is reported while it lasts, if a request has waited', async (t
       [...expected],
     )
   }
-})
-
-test("a wait of over 2 s for a route's own task is reported, from its first request and up to the limit", async (t) => {
-  const clock = new FakeClock()
-  const counters = { responses: {}, connectErrors: 0, responseErrors: 0, responseMs: 0, readyServers: 1 }
-  const domains = [ServedDomain.create({ name: 'a.test', routes: [DomainRoute.create({ holdLimitMs: 30_000 })] })]
-  let hold: HoldStats | undefined
-  let servers = [{ taskId: '', address: '', isReady: false, errors: 0 }]
-  const meter = new WaitMeter({
-    clock,
-    stats: async () => [{ domain: 'a.test', path: '', ...counters, servers, hold }],
-    onChange: () => {},
-  })
-  for (const [taskId, id, heldRequests, waitMs] of [
-    ['short', '', 1, 2000],
-    ['long', '', 1, 5000],
-    ['no requests', '', 0, 5000],
-    ['for the database', 'h1', 1, 5000],
-    ['above the limit', '', 1, 50_000],
-  ] as const) {
-    hold = { id, elapsedMs: 0, heldRequests: 0, runningRequests: 0 }
-    meter.update(domains)
-    await clock.advance(10_000)
-    hold = { ...hold, heldRequests }
-    await clock.advance(waitMs)
-    hold = undefined
-    servers = [{ taskId, address: '', isReady: true, errors: 0 }]
-    meter.update(domains)
-    await clock.advance(1)
-  }
-  meter.stop()
-  t.deepEqual(
-    meter.longWaits.map(({ taskId, waitedMs }) => `${taskId} ${Math.round(waitedMs / 1000)}`),
-    ['long 5', 'above the limit 30'],
-  )
 })

@@ -112,6 +112,7 @@ export async function acceptDeployment(
     stepCount: steps.length,
     isCurrent: true,
     project: plan?.deployment ?? null,
+    verification: plan?.verification ?? null,
   })
   await storeSteps(store, deployment, steps)
   await updateWithSpecs(store, specsOf(view, stack), (tx) => {

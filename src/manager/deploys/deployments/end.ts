@@ -74,7 +74,13 @@ export function endDeployment(tx: Transaction, ended: Deployment): number {
   // A deployment's success says nothing about the updates that others made meanwhile, so `stack wait` has to follow
   // those.
   const isOutdated = deployment.state === DeploymentState.DEPLOYMENT_SUCCEEDED && deployment.updatedByOthers.length > 0
-  tx.update('deployment', { ...deployment, createdIds: [], isCurrent: deployment.isCurrent && !isOutdated })
+  const verification = deployment.verification && { ...deployment.verification, routes: [] }
+  tx.update('deployment', {
+    ...deployment,
+    verification,
+    createdIds: [],
+    isCurrent: deployment.isCurrent && !isOutdated,
+  })
   recordImages(tx, deployment)
   rejectImages(tx, deployment)
   const base = revisionsOf(tx, ended.stack).find(({ number }) => number === ended.baseRevision)

@@ -16,7 +16,14 @@ import { STILL_STARTING } from '../../../common/api/deployment.js'
 import type { PhaseName } from '../../../common/api/project-plan.js'
 import { isOfProject } from '../../../common/rules/listening.js'
 import { clusterMs, hasRollback, isDeploying } from '../../objects/index.js'
-import { activeCutover, deploymentPart, phaseRule, startsWhenOpen } from '../../project-policy/index.js'
+import {
+  activeCutover,
+  awaitsRecordedPages,
+  deploymentPart,
+  judgesPages,
+  phaseRule,
+  startsWhenOpen,
+} from '../../project-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { stopWriters } from '../../volume-model/index.js'
 import {
@@ -38,6 +45,8 @@ import { errorOfSteps, hasFailed, isWaiting, stepsOf } from '../stacks/steps.js'
 
 /** How long a rollback waits before it removes a project's failed service, in ms. The command reads its log meanwhile. */
 const LOG_READ_MS = 2000
+
+const KEEPS_RELEASE = 'nothing is rolled back, since the release may have migrated the data'
 
 /** An action that the leader takes on a deployment. */
 export type Action =
@@ -140,6 +149,7 @@ function advanceServices(view: ReadView, deployment: Deployment, now: Timestamp)
     const plan = planDataRestore(view, deployment, now)
     return plan.type === 'fail' ? afterFailure(view, deployment, { cause: plan.error, now }) : plan
   }
+  if (awaitsRecordedPages(deployment)) return { type: 'run', phase: 'services' }
   const { writes } = stopWriters(view, [deploymentPart(view, deployment, 'rollout')])
   if (writes.length > 0) return { type: 'write', writes }
   const steps = stepsOf(view, deployment)
@@ -156,6 +166,14 @@ function advanceServices(view: ReadView, deployment: Deployment, now: Timestamp)
   if (awaitsPaths(view, deployment, clusterMs(now) - endedMs)) return WAIT
   const cause = errorOfPaths(view, deployment)
   if (cause) return afterFailure(view, deployment, { cause, steps, now })
+
+  const verification = judgesPages(deployment) ? deployment.verification : null
+  if (verification?.isFinished === false) return { type: 'run', phase: 'services' }
+  if (verification?.error) {
+    const error = `service ${verification.failedService}: ${verification.error}`
+    if (!verification.keepsRelease) return afterFailure(view, deployment, { cause: error, steps, now })
+    return end(view, deployment, deployment.options?.rollbackOnFailure ? `${error}\n${KEEPS_RELEASE}` : error, null)
+  }
 
   if (deployment.state === DeploymentState.DEPLOYMENT_ROLLING_BACK)
     return end(view, deployment, '', deployment.createdIds)

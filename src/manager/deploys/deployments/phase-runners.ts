@@ -1,9 +1,10 @@
 // The phases of a deployment by their names, and how each of them is run (docs/internals/deployments.md, "The driver").
+
 import { type Deployment, PhaseState, TakeoverState } from '#proto'
 import type { PhaseName } from '../../../common/api/project-plan.js'
 import { isKind, ShoalError } from '../../../common/index.js'
 import { clusterMs, type Operation } from '../../objects/index.js'
-import { deploymentPart } from '../../project-policy/index.js'
+import { awaitsRecordedPages, deploymentPart } from '../../project-policy/index.js'
 import { advanceCopy } from '../copies/copy-phase.js'
 import { advanceConversions } from '../projects/convert-phase.js'
 import { advanceDomains } from '../projects/domains-phase.js'
@@ -18,6 +19,7 @@ import { TakeoverAttempt } from '../projects/takeover.js'
 import { UPDATE_WAIT_MS, updateBlocker } from '../projects/update-waits.js'
 import { awaitsFlush } from '../rehearsals/cutover.js'
 import { advanceMonitoring } from '../rehearsals/monitor-phase.js'
+import { Verifier } from '../verification/verifier.js'
 import type { Job } from './background-jobs.js'
 import { check, flush, prepareStop, rehearse, runCutover } from './rehearsal-phases.js'
 import type { StepRunner } from './step-runner.js'
@@ -52,7 +54,7 @@ export const PHASE_RUNNERS: Readonly<Record<PhaseName, PhaseRunner>> = {
   convert: inTransaction(advanceConversions),
   import: inBackground(importPaths),
   stop: runStop,
-  services: ({ steps }, deployment) => steps.advance(deployment),
+  services: runServices,
   check: inBackground(check),
   release: runCutover,
   monitor: runMonitor,
@@ -99,6 +101,15 @@ function inBackground(
 ): PhaseRunner {
   return async ({ modules, startJob }, deployment, phase) =>
     startJob(deployment.id, { phase }, (signal) => job(modules, deployment, signal))
+}
+
+/** Advances the steps of the services, and verifies their new tasks meanwhile. The running release's pages are recorded first. */
+async function runServices(context: RunContext, deployment: Deployment, phase: PhaseName): Promise<void> {
+  const { modules, steps, startJob } = context
+  const { id, verification } = deployment
+  if (verification && (verification.services.length > 0 || !verification.isFinished))
+    startJob(id, { phase }, (signal) => new Verifier(modules, deployment, signal).run())
+  if (!awaitsRecordedPages(deployment)) await steps.advance(deployment)
 }
 
 /** Asks the nodes what the stop needs, and then advances the cutover. */

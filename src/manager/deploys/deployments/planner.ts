@@ -5,6 +5,7 @@ import type { DeploymentStep, DeployRequest } from '#proto'
 import type { CheckoutJson } from '../../../common/api/project-plan.js'
 import { conflict } from '../../../common/index.js'
 import { SampleStore, type SegmentStore } from '../../history/index.js'
+import { usesGateway } from '../../objects/index.js'
 import type { ReadView, Store } from '../../store/index.js'
 import { type MeasuredMemory, readMeasuredMemory } from '../../usage/index.js'
 import { checkCopyTarget, withCopy } from '../copies/plan.js'
@@ -19,6 +20,8 @@ import { observeUndecided } from '../rehearsals/observed-services.js'
 import { mayBeRehearsed, withMethod } from '../rehearsals/rehearsal-choice.js'
 import { observeActivity } from '../rehearsals/stop-requests.js'
 import { asksForRehearsals } from '../rehearsals/update-safety.js'
+import { servicesOf } from '../stacks/steps.js'
+import { hasUnnamedBackend, isProjectUpdate, withVerification, withVerificationSupport } from '../verification/plan.js'
 
 export interface PlannerModules extends NodeModules {
   readonly store: Store
@@ -43,6 +46,27 @@ export async function preparePlan(
   request: DeployRequest,
   isDryRun: boolean,
 ): Promise<Planner> {
+  const { stack, services } = request
+  const before = modules.store.view()
+  const isVerified = services.length > 0 && isProjectUpdate(before, request)
+  const isMeasured = isVerified && servicesOf(before, stack).some(usesGateway)
+  const [planner, memory, activity] = await Promise.all([
+    prepareMethod(modules, request, isDryRun),
+    isMeasured ? measureMemory(modules) : new Map<string, number>(),
+    isMeasured && hasUnnamedBackend(before, stack) ? observeActivity(modules, stack) : null,
+  ])
+  const inbound = activity?.connections.inbound ?? []
+  return (view, steps) => {
+    const plan = planner(view, steps)
+    if (!plan) return null
+    return withVerificationSupport(
+      view,
+      isVerified ? withVerification({ view, request, steps, memory, inbound }, plan) : plan,
+    )
+  }
+}
+
+async function prepareMethod(modules: PlannerModules, request: DeployRequest, isDryRun: boolean): Promise<Planner> {
   const planner = await prepareSteps(modules, request, isDryRun)
   const isAssessed = mayBeRehearsed(request) || asksForRehearsals(request.project?.manifest ?? null)
   const observed =

@@ -1,4 +1,5 @@
 // Runs the phases of rehearsed deployments (docs/internals/rehearsals.md).
+
 import { type Deployment, PhaseState, StopPreparation, type Volume } from '#proto'
 import { isKind, newObjectId, ShoalError } from '../../../common/index.js'
 import { equal } from '../../objects/index.js'
@@ -11,6 +12,7 @@ import { withCutover } from '../rehearsals/cutover-state.js'
 import { waitReporter } from '../rehearsals/domain-checks.js'
 import { flushDataStores } from '../rehearsals/flush-data-stores.js'
 import { checkProduction, observeProduction } from '../rehearsals/production-checks.js'
+import { recordPages } from '../rehearsals/recorded-pages.js'
 import { RehearsalAttempt } from '../rehearsals/rehearsal-copies.js'
 import { advancePreparation } from '../rehearsals/stop-preparation.js'
 import { fetchImages, observeActivity } from '../rehearsals/stop-requests.js'
@@ -39,6 +41,12 @@ export async function check(modules: ProjectModules, deployment: Deployment, sig
     updatePhase(modules, deployment.id, 'check', () => ({ state: PhaseState.PHASE_RUNNING, message })),
   )
   const failure = await checkProduction(modules, deployment, { onWait, signal })
+  if (failure?.pages)
+    await modules.store.update((tx) => {
+      const stored = tx.get('deployment', deployment.id)
+      if (stored?.verification)
+        tx.update('deployment', { ...stored, verification: { ...stored.verification, failures: [...failure.pages!] } })
+    })
   await updatePhase(modules, deployment.id, 'check', ({ deployment: { project } }) => ({
     state: failure ? PhaseState.PHASE_FAILED : PhaseState.PHASE_SUCCEEDED,
     message: failure?.message ?? '',
@@ -55,6 +63,7 @@ export async function prepareStop(modules: ProjectModules, deployment: Deploymen
   const onProgress = (message: string): Promise<void> => updatePhase(modules, id, 'stop', () => ({ state, message }))
   await fetchImages(modules, deployment, { signal, onProgress })
   const { listeningServices, nonListeningServices, connections } = await observeActivity(modules, stack, signal)
+  await recordPages(modules, deployment, signal)
   const { copyObstacle, probes: ofCopy } = deployment.project!.rehearsal!
   const probes = copyObstacle ? await observeProduction(modules, deployment, signal) : ofCopy
   await updatePhase(modules, id, 'stop', ({ tx, deployment: { project } }) => {

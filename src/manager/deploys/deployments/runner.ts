@@ -20,6 +20,7 @@ import { removeUnusedSpecs, storedRevision } from '../stacks/revision-specs.js'
 import { decidedRevisions, revisionsWithLateFailures } from '../stacks/revisions.js'
 import { rollbackSteps } from '../stacks/rollback.js'
 import { deploymentIdOf, storeSteps, writeEach } from '../stacks/steps.js'
+import { releaseLeftoverTasks } from '../verification/leftover-tasks.js'
 import { acceptDeployment, type Validation } from './accept.js'
 import { BackgroundJobs } from './background-jobs.js'
 import { endDeployment } from './end.js'
@@ -132,6 +133,7 @@ export class DeploymentRunner {
     const ready = unfinished.filter(({ stack }) => !this.#accepting.has(stack))
     const results = await Promise.allSettled(ready.map((deployment) => this.#advance(deployment)))
     await openPorts(store)
+    await releaseLeftoverTasks(store)
     // A rehearsal that is still storing its copy's objects would add them after the removal.
     await removeEndedCopies(this.modules, (id) => this.#jobPhases.get(id)?.phase === 'rehearse')
     await unmarkVolumes(store)

@@ -9,11 +9,11 @@ import {
   ProjectDeployment,
   type ProjectRecord,
   type Takeover,
+  type UpdateVerification,
 } from '#proto'
 import { STEP_ACTIONS } from '../../../common/api/deployment.js'
 import type { PhaseName, PlanJson, Removal } from '../../../common/api/project-plan.js'
 import { standbyIntervalMs } from '../../../common/index.js'
-import { hasRehearseSetting } from '../../../common/rules/rehearse-setting.js'
 import { selectedNodes } from '../../gateway/gateway-nodes.js'
 import type { ObservedService } from '../../releases/index.js'
 import { withCodeDigests } from '../../releases/index.js'
@@ -44,6 +44,7 @@ export interface ProjectPlan {
   readonly deployment: ProjectDeployment | null
   readonly takeover: Takeover | null
   readonly phaseNeeds: PhaseNeeds
+  readonly verification?: UpdateVerification
   /** What the nodes know about the running services, if the plan says how a rehearsal verifies them. */
   readonly observed?: ReadonlyMap<string, ObservedService> | undefined
 }
@@ -122,7 +123,7 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
       Phases: phases,
       Kept: context.kept,
       Warnings: context.warnings,
-      ComparesMigrations: hasRehearseSetting(input.manifest),
+      ComparesMigrations: true,
     },
     deployment: ProjectDeployment.create({
       manifest: withOtherServices(context, {

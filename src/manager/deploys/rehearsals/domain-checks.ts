@@ -1,6 +1,6 @@
 // Runs `shoal.domain.check` against the tasks of a deployment. Their nodes send the requests, so no gateway is involved.
 
-import type { ServiceSpec, Task } from '#proto'
+import type { ProbeFailure, ServiceSpec, Task } from '#proto'
 import type { DomainCheckJson, DomainCheckResult } from '../../../common/api/rehearsal.js'
 import { ShoalError } from '../../../common/index.js'
 import { redactQueries } from '../../../common/redact.js'
@@ -15,7 +15,7 @@ import { taskName } from '../../../common/rules/task-template.js'
 import { storedDomainLabels } from '../../gateway/labels.js'
 import { isRunning, isTerminal, isWanted, serves } from '../../objects/index.js'
 import { isStopped } from '../../project-policy/index.js'
-import type { Store } from '../../store/index.js'
+import type { ReadView, Store } from '../../store/index.js'
 import { askNode, type NodeModules } from '../projects/nodes.js'
 import { limitText, waitText } from './probe-rules.js'
 import { exitText, fatalExit, slotsNamed } from './task-exits.js'
@@ -43,6 +43,8 @@ export function waitReporter(store: (message: string) => Promise<void>): OnWait 
 export interface CheckFailure {
   readonly code: 'checkFailed' | 'nodeFailed'
   readonly message: string
+  /** The pages that have failed. The message does not name them. */
+  readonly pages?: readonly ProbeFailure[]
 }
 
 const failed = (message: string): CheckFailure => ({ code: 'checkFailed', message })
@@ -78,6 +80,10 @@ export function routesOf(spec: ServiceSpec): { name: string; path: string; check
     return { name, path, check }
   })
 }
+
+/** Returns the domains, with their paths, of all services and of these further ones. */
+export const allRoutesWith = (view: ReadView, specs: readonly ServiceSpec[]): string[] =>
+  [...specs, ...view.list('service').map(({ spec }) => spec!)].flatMap(routesOf).map(({ name, path }) => name + path)
 
 /** Has the task's node send the request. @throws if the node does not answer */
 export function sendCheck(

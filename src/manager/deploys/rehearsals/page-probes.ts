@@ -1,62 +1,58 @@
-// Requests the pages of a route from a task, as of a sealed copy. The gateways say which pages visitors use.
+// Judges the pages of a route: on a sealed copy, in a cutover, and in a rolling update (docs/internals/verification.md).
 import { ProbeFailure } from '#proto'
-import type { DomainCheckJson, DomainCheckResult, RoutePaths } from '../../../common/api/rehearsal.js'
-import { isStartingStatus, NO_RESPONSE } from '../../../common/rules/startup.js'
+import type { DomainCheckResult, RoutePaths } from '../../../common/api/rehearsal.js'
+import { NO_RESPONSE } from '../../../common/rules/startup.js'
 import { isServing, nodeName } from '../../gateway/gateway-nodes.js'
-import { isRunning } from '../../objects/index.js'
 import { askNode } from '../projects/nodes.js'
-import { type CheckModules, NODE_TIMEOUT_MS, type OnWait, sendCheck } from './domain-checks.js'
-import { isRedirect, readPage } from './page-links.js'
-import {
-  countedFailures,
-  ERROR_WAIT_MS,
-  isRoot,
-  isRootStarting,
-  isSuspect,
-  limitText,
-  type Page,
-  retryMs,
-  waitText,
-} from './probe-rules.js'
-import { tasksNamed } from './task-exits.js'
+import { type CheckModules, NODE_TIMEOUT_MS } from './domain-checks.js'
+import { type PageRequests, requestPage } from './page-links.js'
+import { countedFailures, failsPage, isStartingFailure, limitText, type Page } from './probe-rules.js'
 
-const RETRY_MS = 2000
+/** The pause before failed pages are requested again, in ms. It grows with the time since the first request. */
+const RETRY_MIN_MS = 250
+const RETRY_MAX_MS = 2000
 /** How many requests a task gets at once. Small servers have few workers. */
-const PARALLELISM = 3
+export const PARALLELISM = 3
 /** How often a page is requested at least before it fails. The first request may fill a cache. */
 const ATTEMPTS_MIN = 3
 
-/** The pages of one route. */
-export interface PageRequests {
-  /** The name of the service in production, and of the one that gets the requests. */
-  readonly service: string
-  readonly name: string
-  /** The domain with the route's path. */
-  readonly route: string
-  readonly pages: readonly Page[]
-  readonly check: DomainCheckJson
-  /** The status of the root in production, for a copy; that of a page, for production. Null if it is not known. */
-  readonly knownRootStatus: number | null
-  /** For a copy, on which redirects are followed: all routes of the cluster, and those that the deploy adds. */
-  readonly allRoutes?: readonly string[]
+export interface JudgeOptions {
+  /** Returns how long a page may keep failing, in ms. `result` is null if the task's node has not answered. */
+  readonly limitMs: (failure: ProbeFailure, result: DomainCheckResult | null) => number
+  /** The limit of a start, which the message of a page that has reached it names. */
+  readonly startingWaitMs: number
+  /**
+   * Whether each page gets its whole time, as on a copy, whose failures are compared with the present revision's. Otherwise
+   * visitors wait or get errors, so the first page that reaches its limit decides, and no other is requested during a start.
+   */
+  readonly findsAll?: boolean
+  /** Called with the pages that fail, before they are requested again. */
+  readonly onRetry?: (failures: readonly ProbeFailure[], longestLimitMs: number) => Promise<void>
+  /** Called when the first page answers after it has said that the application was starting, with the ms since the first request. */
+  readonly onWarm?: (elapsedMs: number) => void
+  /** Receives the last response for each path. */
+  readonly responses?: Map<string, DomainCheckResult>
+  readonly signal: AbortSignal
 }
 
-interface RequestOptions {
-  /** How long a page is requested again while the application may still be starting, in ms. */
-  readonly startingWaitMs: number
-  readonly onWait: OnWait
-  /** Called when the root page answers after it has said that the application was starting, with the ms since the first request. */
-  readonly onWarm?: (elapsedMs: number) => void
-  readonly signal: AbortSignal
+/** What is known about a page that has not passed. */
+interface Suspect {
+  readonly failure: ProbeFailure
+  readonly result: DomainCheckResult | null
+  readonly attempts: number
+  readonly limitMs: number
+  /** When it reaches that limit, in monotonic ms. */
+  readonly dueMs: number
 }
 
 /** Asks all gateways for the paths that visitors use. `silent` has the names of the nodes that have not answered. */
 export async function visitedPaths(
   modules: CheckModules,
   signal: AbortSignal,
+  timeoutMs = NODE_TIMEOUT_MS,
 ): Promise<{ reports: RoutePaths[]; silent: string[] }> {
   const view = modules.store.view()
-  const request = { path: '/shoal/node/gateway-paths', timeoutMs: NODE_TIMEOUT_MS, signal }
+  const request = { path: '/shoal/node/gateway-paths', timeoutMs, signal }
   const gateways = view.list('node').filter((node) => isServing(view, node))
   const answers = await Promise.allSettled(
     gateways.map(({ id }) => askNode<{ Routes: RoutePaths[] }>(modules, { ...request, nodeId: id })),
@@ -68,62 +64,77 @@ export async function visitedPaths(
   }
 }
 
-/** Returns the pages that keep failing; null if the task's node could not be asked. */
-export async function requestPages(
+/** Requests the pages until they pass. Returns those that keep failing; null if the task's node could not be asked. */
+export async function judgePages(
   modules: CheckModules,
   requests: PageRequests,
-  { startingWaitMs, onWait, onWarm, signal }: RequestOptions,
+  options: JudgeOptions,
 ): Promise<ProbeFailure[] | null> {
-  const { store, clock } = modules
-  const { service, name, route, pages, check, knownRootStatus, allRoutes } = requests
-  const request = async ({ path: Path }: Page): Promise<Pick<DomainCheckResult, 'Status' | 'Failure'> | null> => {
-    const task = tasksNamed(store.view(), name).find(isRunning)
-    if (!task) return { Failure: 'no running task' }
-    // A node that fails is asked again with the next attempt.
-    const result = await sendCheck(modules, task, { ...check, Path }, signal).catch(() => null)
-    return (allRoutes && isRedirect(result?.Status) && (await readPage(modules, requests, Path, signal))) || result
-  }
+  const { clock } = modules
+  const { service, route, pages, check } = requests
+  const { findsAll = false, startingWaitMs, signal } = options
+  const suspects = new Map<string, Suspect>()
+  const passed = new Set<string>()
   /** When each path has first failed, by its limit and the path. The first 500 after a long start gets its own retries. */
   const firstFailures = new Map<string, number>()
-  const beganMs = clock.monotonic()
-  let wasStarting = false
-  for (let [pending, attempt] = [pages, 1]; ; attempt++) {
-    const suspects: ProbeFailure[] = []
-    const unasked = new Set<string>()
-    for (let i = 0; i < pending.length; i += PARALLELISM) {
-      const batch = pending.slice(i, i + PARALLELISM)
-      const results = await Promise.all(batch.map(request))
-      signal.throwIfAborted()
-      for (const [index, result] of results.entries()) {
-        const [page, status] = [batch[index]!, result?.Status ?? NO_RESPONSE]
-        if (!result) unasked.add(page.path)
-        // With a check, the project has said how it is verified, and may have nothing at its root.
-        if (isSuspect(status) && !(status === 404 && isRoot(page) && check.Path !== ''))
-          suspects.push(ProbeFailure.create({ ...page, service, route, status, message: result?.Failure ?? '' }))
-      }
+
+  const attempt = async (page: Page): Promise<void> => {
+    const { path } = page
+    const earlier = suspects.get(path)
+    const sentMs = clock.monotonic()
+    // A request that hangs again must not outlast the page's limit.
+    const isHanging = !findsAll && earlier?.failure.status === NO_RESPONSE && Number.isFinite(earlier.dueMs)
+    const cutoff = new AbortController()
+    using _timer = isHanging ? clock.after(Math.max(RETRY_MAX_MS, earlier.dueMs - sentMs), () => cutoff.abort()) : null
+    const answer = await requestPage(modules, requests, path, AbortSignal.any([signal, cutoff.signal]))
+    const result = answer ?? (cutoff.signal.aborted ? earlier!.result : null)
+    if (result) options.responses?.set(path, result)
+    if (result && !failsPage(page, result, check)) {
+      suspects.delete(path)
+      passed.add(path)
+      return
     }
-    const failures = countedFailures(suspects)
-    if (wasStarting && !isRootStarting(failures)) onWarm?.(clock.monotonic() - beganMs)
-    wasStarting = isRootStarting(failures)
-    const limits = failures.map((failure) => {
-      const { path } = failure
-      const limitMs = retryMs(failure, unasked.has(path) ? 0 : startingWaitMs, knownRootStatus)
-      const sinceMs = firstFailures.getOrInsertComputed(limitMs + path, () => clock.monotonic())
-      return { limitMs, isOver: clock.monotonic() - sinceMs >= limitMs }
-    })
-    if (failures.length === 0 || (attempt >= ATTEMPTS_MIN && limits.every(({ isOver }) => isOver)))
-      return unasked.size > 0
-        ? null
-        : failures.map((failure, i) => withLimit(failure, limits[i]!.limitMs, startingWaitMs))
-    if (limits.some(({ limitMs }) => limitMs > ERROR_WAIT_MS))
-      await onWait(waitText(`${name} to answer for ${route}`, startingWaitMs))
-    pending = pending.filter(({ path }) => suspects.some((suspect) => suspect.path === path))
-    await clock.sleep(RETRY_MS, signal)
+    const status = result?.Status ?? NO_RESPONSE
+    const failure = ProbeFailure.create({ ...page, service, route, status, message: result?.Failure ?? '' })
+    const limitMs = options.limitMs(failure, result)
+    const dueMs = firstFailures.getOrInsert(limitMs + path, sentMs) + limitMs
+    suspects.set(path, { failure, result, attempts: (earlier?.attempts ?? 0) + 1, limitMs, dueMs })
+  }
+  const counted = (): Suspect[] => {
+    const all = pages.flatMap(({ path }) => suspects.get(path)?.failure ?? [])
+    return countedFailures(all).map(({ path }) => suspects.get(path)!)
+  }
+  const isStarting = (): boolean =>
+    counted().some(({ failure }) => failure.path === pages[0]!.path && isStartingFailure(failure))
+  const isOver = ({ failure, attempts, dueMs }: Suspect): boolean =>
+    clock.monotonic() >= dueMs && (attempts >= ATTEMPTS_MIN || (!findsAll && failure.status === NO_RESPONSE))
+  const isDecided = (): boolean => (findsAll ? counted().every(isOver) : counted().some(isOver))
+
+  const beganMs = clock.monotonic()
+  for (let wasStarting = false; ;) {
+    const pending = pages.filter(({ path }) => !passed.has(path))
+    while (pending.length > 0) {
+      // The others would wait in the queue of an application that is starting, and time out.
+      await Promise.all(pending.splice(0, !findsAll && pending[0] === pages[0] ? 1 : PARALLELISM).map(attempt))
+      signal.throwIfAborted()
+      if (!findsAll && (isStarting() || isDecided())) break
+    }
+    const elapsedMs = clock.monotonic() - beganMs
+    if (wasStarting && !isStarting()) options.onWarm?.(elapsedMs)
+    wasStarting = isStarting()
+    const failing = counted()
+    if (failing.length === 0 || isDecided())
+      return failing.some(({ result }) => !result) ? null : failing.map((one) => withLimit(one, startingWaitMs))
+    await options.onRetry?.(
+      failing.map(({ failure }) => failure),
+      Math.max(...failing.map(({ limitMs }) => limitMs)),
+    )
+    await clock.sleep(findsAll ? RETRY_MAX_MS : Math.min(RETRY_MAX_MS, Math.max(RETRY_MIN_MS, elapsedMs / 20)), signal)
   }
 }
 
 /** Adds the time limit to the message of a page that may only have needed longer. */
-const withLimit = (failure: ProbeFailure, limitMs: number, startingWaitMs: number): ProbeFailure =>
-  isStartingStatus(failure.status) && limitMs === startingWaitMs
+const withLimit = ({ failure, limitMs }: Suspect, startingWaitMs: number): ProbeFailure =>
+  failure.status !== 404 && isStartingFailure(failure) && limitMs === startingWaitMs
     ? { ...failure, message: `${failure.message} ${limitText(limitMs)}` }
     : failure

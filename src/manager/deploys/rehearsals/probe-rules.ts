@@ -1,6 +1,12 @@
 // What a rehearsal expects of the ports and pages of a new revision (docs/reference/rehearsals.md, "What is verified"). Pure.
 import type { ProbeFailure, ServiceSpec } from '#proto'
-import { PATHS_PER_ROUTE_MAX, type PathCount, type RoutePaths } from '../../../common/api/rehearsal.js'
+import {
+  type DomainCheckJson,
+  type DomainCheckResult,
+  PATHS_PER_ROUTE_MAX,
+  type PathCount,
+  type RoutePaths,
+} from '../../../common/api/rehearsal.js'
 import { secondsText } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
 import { CHECK_LABEL } from '../../../common/rules/domain-labels.js'
@@ -12,7 +18,14 @@ import { updateRules } from '../../objects/index.js'
 export const ERROR_WAIT_MS = 20_000
 /** The monitor period on a copy, in ms, for a service that sets none. Production is open meanwhile, so it can be long. */
 const COPY_MONITOR_MS = 30_000
+/** How long a task may listen only on loopback, in ms. */
+export const LOOPBACK_WAIT_MS = 10_000
+/** The least time for a page that gives no response, in ms. A second request follows the first, which may have filled a cache. */
+const NO_RESPONSE_WAIT_MS = 14_000
+/** How many of a route's visited pages are requested in production. */
+const PRODUCTION_PAGES_MAX = 10
 const ROOT_GROUP = 'root'
+const CHECK_GROUP = 'check'
 const PAGES_GROUP = 'pages'
 /** The group of a failure of a page that answers, and lacks a script or a style sheet. */
 export const ASSETS_GROUP = 'assets'
@@ -30,27 +43,61 @@ export const monitorPeriodMs = ({ update }: ServiceSpec): number =>
   update?.monitor == null ? COPY_MONITOR_MS : updateRules(update).monitorMs
 
 /** A path to request. A release may remove a path, so a 404 counts only if most paths of the group have it. The group "" never does. */
-export type Page = Pick<ProbeFailure, 'path' | 'group' | 'groupSize'>
+export interface Page extends Pick<ProbeFailure, 'path' | 'group' | 'groupSize'> {
+  /** Whether the running release needs seconds for it, so that the lack of a response is no failure. */
+  readonly isSlow?: boolean
+}
+
+type RouteName = Readonly<Record<'name' | 'path', string>>
 
 /**
  * Returns the paths to request from a route: its root, and those that the gateways have answered most often. The root is a group of
  * its own. The visitors' pages are one group, and the paths of API clients have one for each first segment, such as "/v1".
  */
-export function pagesToRequest(
-  { name, path: prefix }: Readonly<Record<'name' | 'path', string>>,
-  reports: readonly RoutePaths[],
-): Page[] {
+export function pagesToRequest({ name, path: prefix }: RouteName, reports: readonly RoutePaths[]): Page[] {
   const own = reports.filter(({ Route }) => Route === name + prefix)
   const groups = new Map([[`${prefix}/`, ROOT_GROUP]])
   for (const path of commonest(own.flatMap(({ ApiPaths }) => ApiPaths)))
     if (!groups.has(path)) groups.set(path, `/${path.slice(prefix.length).split('/')[1] ?? ''}`)
   for (const path of commonest(own.flatMap(({ Paths }) => Paths)))
     if (!groups.has(path)) groups.set(path, FILE_NAME.test(path) ? '' : PAGES_GROUP)
-  // The root is a page too, so one removed page is never the majority.
-  const sizeOf = (group: string): number =>
-    [...groups.values()].filter((other) => other === group).length + Number(group === PAGES_GROUP)
-  return [...groups].map(([path, group]) => ({ path, group, groupSize: sizeOf(group) }))
+  return withGroupSizes([...groups].map(([path, group]) => ({ path, group, groupSize: 0 })))
 }
+
+/**
+ * Returns the paths to request from a route in production: its check, its root, and the pages that browsers have opened most often
+ * at this host. A path that only programs request may have an effect.
+ */
+export function productionPages(
+  { name, path: prefix, check }: RouteName & { readonly check: Pick<DomainCheckJson, 'Path'> },
+  reports: readonly RoutePaths[],
+  host: string,
+): Page[] {
+  const own = reports.filter(({ Route, Host = host }) => Route === name + prefix && Host === host)
+  const groups = new Map<string, string>(check.Path ? [[check.Path, CHECK_GROUP]] : [])
+  groups.getOrInsert(`${prefix}/`, ROOT_GROUP)
+  const visited = commonest(own.flatMap(({ Pages = [] }) => Pages)).filter((path) => !groups.has(path))
+  for (const path of visited.slice(0, PRODUCTION_PAGES_MAX)) groups.set(path, FILE_NAME.test(path) ? '' : PAGES_GROUP)
+  return withGroupSizes([...groups].map(([path, group]) => ({ path, group, groupSize: 0 })))
+}
+
+/** Returns the pages with the sizes of their groups. The root is a page too, so one removed page is never the majority. */
+export const withGroupSizes = (pages: readonly Page[]): Page[] =>
+  pages.map((page) => ({
+    ...page,
+    groupSize: pages.filter(({ group }) => group === page.group).length + Number(page.group === PAGES_GROUP),
+  }))
+
+/** Returns the name at which visitors have opened the pages of a wildcard's route most often. */
+export function visitedHost({ name, path }: RouteName, reports: readonly RoutePaths[]): string | undefined {
+  const counts = reports.flatMap(({ Route, Host, Pages = [] }) =>
+    Route === name + path && Host ? Pages.map(({ Requests }) => ({ Path: Host, Requests })) : [],
+  )
+  return commonest(counts)[0]
+}
+
+/** Whether the page is the route's `shoal.domain.check`. */
+export const isCheck = ({ group }: Page): boolean => group === CHECK_GROUP
 
 /** Whether the page is the root of its route. */
 export const isRoot = ({ group }: Page): boolean => group === ROOT_GROUP
@@ -88,33 +135,71 @@ function commonest(entries: readonly PathCount[]): string[] {
 /** Returns the page of a failure for the comparison with the present revision, where each 404 is recorded. */
 export const comparedPage = ({ path }: ProbeFailure): Page => ({ path, group: path, groupSize: 1 })
 
-/** Whether a response with this status may be a failure. `countedFailures` decides about a 404. */
-export const isSuspect = (status: number): boolean => status === NO_RESPONSE || status >= 500 || status === 404
+/** Whether a response with this status may name another URL. */
+export const isRedirect = (status = 0): boolean => status >= 300 && status < 400
 
-/** Returns the failures without the 404s of groups that mostly still answer. The `shared` ones are no part of their groups. */
+/** Whether a failure with this status counts as a 404 does. A redirect fails only if it is endless. */
+export const isMissing = (status: number): boolean => [400, 403, 404].includes(status) || isRedirect(status)
+
+/** Whether a response may be a failure of the page. `countedFailures` decides about a missing page. */
+export function failsPage(
+  page: Page,
+  { Status = NO_RESPONSE, Failure, IsClosed }: DomainCheckResult,
+  check: Pick<DomainCheckJson, 'Path'>,
+): boolean {
+  // A rate limit says nothing about the release.
+  if (Failure === '' || Status === 429) return false
+  if (Status === NO_RESPONSE) return IsClosed || !page.isSlow || isRoot(page) || isCheck(page)
+  // With a check, the project has said how it is verified, and may have nothing at its root.
+  if (isMissing(Status)) return !isRoot(page) || check.Path === ''
+  return Status >= 500 || isCheck(page)
+}
+
+/** Returns the failures without the missing pages of groups that mostly still answer. The `shared` ones are no part of their groups. */
 export function countedFailures(
   failures: readonly ProbeFailure[],
   shared: readonly ProbeFailure[] = [],
 ): ProbeFailure[] {
   return failures.filter(({ status, route, group, groupSize }) => {
     const countIn = (list: readonly ProbeFailure[]): number =>
-      list.filter((other) => other.status === 404 && other.route === route && other.group === group).length
-    return status !== 404 || (group !== '' && 2 * countIn(failures) > groupSize - countIn(shared))
+      list.filter((other) => isMissing(other.status) && other.route === route && other.group === group).length
+    return !isMissing(status) || (group !== '' && 2 * countIn(failures) > groupSize - countIn(shared))
   })
 }
 
 /** Whether the failure is a 404 that only the present revision can explain. Many applications hide private paths that way. */
-export const mayBePrivate = ({ status, group }: ProbeFailure): boolean => status === 404 && group !== ROOT_GROUP
+export const mayBePrivate = ({ status, group }: ProbeFailure): boolean => isMissing(status) && group !== ROOT_GROUP
 
 /** Whether a failure counts only if the present revision has started on a copy, and has not had it. */
 export const needsComparison = (failure: ProbeFailure): boolean => mayBePrivate(failure) || lacksAsset(failure)
 
-/** Whether the root page among these failures may be that of an application that is still starting. */
-export const isRootStarting = (failures: readonly ProbeFailure[]): boolean =>
-  failures.some(({ group, status }) => group === ROOT_GROUP && (isStartingStatus(status) || status === 404))
+/** Whether the failure of a route's first page may be that of an application that is still starting. */
+export const isStartingFailure = (failure: ProbeFailure): boolean =>
+  isStartingStatus(failure.status) || (failure.status === 404 && isRoot(failure))
+
+/** How long the pages of a release may fail in production, in ms. */
+export interface ProductionLimits {
+  readonly startingWaitMs: number
+  readonly errorWaitMs: number
+  /** Whether a port that is open only on loopback ends the wait for a start. */
+  readonly failsOnLoopback?: boolean
+}
+
+/** Returns how long one of the `pages` may fail in production, in ms. Only the first one can say that the application is starting. */
+export function productionLimitMs(
+  pages: readonly Page[],
+  failure: ProbeFailure,
+  result: DomainCheckResult | null,
+  { startingWaitMs, errorWaitMs, failsOnLoopback }: ProductionLimits,
+): number {
+  if (result?.IsOnLoopback && failsOnLoopback) return LOOPBACK_WAIT_MS
+  if (failure.path === pages[0]!.path && isStartingFailure(failure))
+    return failure.status === 404 ? Math.min(startingWaitMs, RESPONSE_WAIT_MS) : startingWaitMs
+  return failure.status === NO_RESPONSE ? Math.max(errorWaitMs, NO_RESPONSE_WAIT_MS) : errorWaitMs
+}
 
 /**
- * Returns how long a page that fails is requested again, in ms. `knownRootStatus` is what the route's root has answered elsewhere. A root
+ * Returns how long a page that fails on a copy is requested again, in ms. `knownRootStatus` is what the route's root has answered elsewhere. A root
  * gets a shorter time if its starting page is no change, and also for a 404 in place of a page, which some applications give while they start.
  */
 export function retryMs(failure: ProbeFailure, startingWaitMs: number, knownRootStatus: number | null): number {
@@ -134,7 +219,7 @@ export const isShared = (failure: ProbeFailure, present: readonly ProbeFailure[]
   present.some((other) => {
     if (other.service !== failure.service || other.route !== failure.route) return false
     if (lacksAsset(other)) return lacksAsset(failure)
-    return other.path === failure.path && (other.status !== 404 || failure.status === 404)
+    return other.path === failure.path && (!isMissing(other.status) || isMissing(failure.status))
   })
 
 /** Splits the new revision's failures into those that count, and those that the present revision has too and that are worth naming. */
@@ -160,10 +245,12 @@ export function failureTexts(failures: readonly ProbeFailure[]): { service: stri
     const ofRoute = failures.filter((failure) => failure.route === route)
     const pages = ofRoute.filter((failure) => !lacksAsset(failure))
     const root = pages.find((page) => pageOf(page) === `${route}/`)
-    const others = pages.filter((page) => page !== root)
+    const check = pages.find((page) => page !== root && isCheck(page))
+    const others = pages.filter((page) => page !== root && page !== check)
     const count = others.length === 1 ? 'a page' : `${others.length} pages`
     const parts = [
       ...(root ? [`${route}/ has failed: ${root.message}`] : []),
+      ...(check ? [`the ${CHECK_LABEL} of ${route} has failed: ${check.message}`] : []),
       ...(others[0]
         ? [
             `${count} of ${route} that visitors use ${others.length === 1 ? 'has' : 'have'} failed: ${others[0].message}`,
@@ -183,7 +270,7 @@ export function remedyLines(failures: readonly ProbeFailure[]): string[] {
   }
   return [
     ...remedy(
-      (failure) => isRoot(failure) && failure.status === 404,
+      (failure) => isRoot(failure) && isMissing(failure.status),
       (services) => `If the release has no page at /, give ${services} the label ${CHECK_LABEL}=/PATH`,
     ),
     ...remedy(

@@ -10,18 +10,29 @@ import { clusterMs, hasEndedByItself, isReady, isRunning, runsOnce, statusMs } f
 import { expectedPorts, verificationsOf } from '../../releases/index.js'
 import { hasCompleted, isExpectedToComplete } from '../stacks/active-services.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
-import { type CheckFailure, type CheckModules, checkDomains, type OnWait, routesOf } from './domain-checks.js'
+import {
+  allRoutesWith,
+  type CheckFailure,
+  type CheckModules,
+  checkDomains,
+  type OnWait,
+  routesOf,
+} from './domain-checks.js'
 import { observeServices } from './observed-services.js'
-import { missingAssets } from './page-links.js'
-import { type PageRequests, requestPages, visitedPaths } from './page-probes.js'
+import { missingAssets, type PageRequests } from './page-links.js'
+import { judgePages, visitedPaths } from './page-probes.js'
 import {
   comparedPage,
+  ERROR_WAIT_MS,
   isRoot,
   isShared,
   isShownPage,
   lacksAsset,
   monitorPeriodMs,
   pagesToRequest,
+  retryMs,
+  visitedHost,
+  waitText,
 } from './probe-rules.js'
 import { type ReadinessOptions, ReadinessWait, type ServiceFailure } from './readiness.js'
 import { tasksNamed } from './task-exits.js'
@@ -47,6 +58,14 @@ export interface ProbedCopy {
   readonly compared?: readonly ProbeFailure[] | undefined
   readonly onWait: OnWait
   readonly signal: AbortSignal
+}
+
+/** The pages of one route on a copy. */
+interface CopyRequests extends PageRequests {
+  /** The name of the copy's service. */
+  readonly name: string
+  /** The status of the root in production; null if it is not known. */
+  readonly knownRootStatus: number | null
 }
 
 /** Returns the ports that the services have to open on a copy: those of their domains, or else those that they have in production. */
@@ -225,30 +244,23 @@ async function plannedRequests(
   modules: CheckModules,
   copy: ProbedCopy,
   results: ProbeResults,
-): Promise<PageRequests[]> {
+): Promise<CopyRequests[]> {
   const { source, specs, compared, signal } = copy
   const served = new Set(
     servicesOf(modules.store.view(), source).flatMap(({ spec }) =>
       routesOf(spec!).map(({ name, path }) => name + path),
     ),
   )
-  const { reports = [], silent = [] } = compared || served.size === 0 ? {} : await visitedPaths(modules, signal)
-  if (silent.length > 0)
+  const { reports = [], silent = [] } = served.size === 0 ? {} : await visitedPaths(modules, signal)
+  if (silent.length > 0 && !compared)
     results.unverified.push(`the pages that visitors use on ${listOf(silent)}: its gateway has not reported them`)
-  const allSpecs = [
-    ...specs,
-    ...modules.store
-      .view()
-      .list('service')
-      .map(({ spec }) => spec!),
-  ]
-  const allRoutes = allSpecs.flatMap(routesOf).map(({ name, path }) => name + path)
+  const allRoutes = allRoutesWith(modules.store.view(), specs)
   const requests = specs.flatMap((spec) => {
     const service = nameOf(spec)
     const name = nameInCopy(service, copy)
     if (tasksNamed(modules.store.view(), name).length === 0) return []
     const knownRootStatus = tasksNamed(modules.store.view(), service).find(isReady)?.status?.startup?.rootStatus ?? null
-    return routesOf(spec).flatMap((one): PageRequests[] => {
+    return routesOf(spec).flatMap((one): CopyRequests[] => {
       const route = one.name + one.path
       if (!served.has(route)) {
         results.unverified.push(`${service}: production does not have ${route} yet, so its pages were not requested`)
@@ -256,7 +268,9 @@ async function plannedRequests(
       }
       const pages =
         compared?.filter((failure) => failure.route === route).map(comparedPage) ?? pagesToRequest(one, reports)
-      return [{ service, name, route, pages, check: one.check, knownRootStatus, allRoutes }]
+      const check = { ...one.check, Host: visitedHost(one, reports) ?? one.check.Host }
+      const task = () => tasksNamed(modules.store.view(), name).find(isRunning)
+      return [{ service, name, task, route, pages, check, knownRootStatus, allRoutes }]
     })
   })
   results.pageCount = requests.reduce((sum, { pages }) => sum + pages.length, 0)
@@ -268,7 +282,7 @@ async function plannedRequests(
 async function probePages(
   modules: CheckModules,
   { timeoutMs, onWait, signal }: ProbedCopy,
-  { requests, results }: { readonly requests: readonly PageRequests[]; readonly results: ProbeResults },
+  { requests, results }: { readonly requests: readonly CopyRequests[]; readonly results: ProbeResults },
 ): Promise<CheckFailure | null> {
   // After a service has failed, its proxy's errors are not those of a slow start.
   const startingWaitMs = results.failures.some(({ route }) => route === '') ? 0 : timeoutMs || PORT_TIMEOUT_MS
@@ -276,7 +290,19 @@ async function probePages(
     results.warmUpMs = Math.max(results.warmUpMs, Math.round(elapsedMs))
   }
   const found = await Promise.all(
-    requests.map((request) => requestPages(modules, request, { startingWaitMs, onWait, onWarm, signal })),
+    requests.map((request) =>
+      judgePages(modules, request, {
+        findsAll: true,
+        startingWaitMs,
+        limitMs: (failure, result) => retryMs(failure, result ? startingWaitMs : 0, request.knownRootStatus),
+        onRetry: async (_, limitMs) => {
+          if (limitMs > ERROR_WAIT_MS)
+            await onWait(waitText(`${request.name} to answer for ${request.route}`, startingWaitMs))
+        },
+        onWarm,
+        signal,
+      }),
+    ),
   )
   results.failures.push(...found.flatMap((failures) => failures ?? []))
   const unasked = requests[found.indexOf(null)]
@@ -289,7 +315,7 @@ async function probePages(
 async function probeAssets(
   modules: CheckModules,
   { specs, compared, signal }: ProbedCopy,
-  { requests, results }: { readonly requests: readonly PageRequests[]; readonly results: ProbeResults },
+  { requests, results }: { readonly requests: readonly CopyRequests[]; readonly results: ProbeResults },
 ): Promise<void> {
   for (const request of requests) {
     const { service, route } = request
@@ -299,7 +325,7 @@ async function probeAssets(
     const pages = wanted.filter(
       ({ path }) => !results.failures.some((failure) => failure.route === route && failure.path === path),
     )
-    const failures = await missingAssets(modules, { ...request, pages }, signal)
+    const failures = await missingAssets(modules, { ...request, pages }, { signal })
     if (failures) results.failures.push(...failures)
     else results.unverified.push(`${service}: its node has not read the scripts and style sheets of ${route}`)
   }

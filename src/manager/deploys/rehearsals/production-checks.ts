@@ -1,12 +1,13 @@
 // The phase "check" of a cutover: production has to do what the copy has done (docs/internals/rehearsals.md, "Probes").
 import { type Deployment, ProbeResults, StepAction } from '#proto'
-import { EPHEMERAL_PORT_MIN, NO_RESPONSE } from '../../../common/rules/startup.js'
+import { EPHEMERAL_PORT_MIN } from '../../../common/rules/startup.js'
 import { isRunning } from '../../objects/index.js'
-import { isStopped, readyLimitMs, waitsForRelease } from '../../project-policy/index.js'
+import { activeCutover, isStopped, readyLimitMs, waitsForRelease } from '../../project-policy/index.js'
 import { verificationsOf } from '../../releases/index.js'
 import { hasExited, isExpectedToComplete } from '../stacks/active-services.js'
 import { nameOf, servicesOf, stepsOf } from '../stacks/steps.js'
 import {
+  allRoutesWith,
   type CheckFailure,
   type CheckModules,
   checkDomains,
@@ -15,9 +16,17 @@ import {
   sendCheck,
 } from './domain-checks.js'
 import { observeServices } from './observed-services.js'
-import { type PageRequests, requestPages } from './page-probes.js'
-import { failureTexts, isSuspect, pagesToRequest } from './probe-rules.js'
+import {
+  ERROR_WAIT_MS,
+  failsPage,
+  failureTexts,
+  isRoot,
+  pagesToRequest,
+  productionLimitMs,
+  waitText,
+} from './probe-rules.js'
 import { ReadinessWait } from './readiness.js'
+import { judgeRoutes, type RecordedRequests, recordedRequests } from './recorded-pages.js'
 import { tasksNamed } from './task-exits.js'
 
 interface CheckOptions {
@@ -25,7 +34,7 @@ interface CheckOptions {
   readonly signal: AbortSignal
 }
 
-/** Waits for the completions that the copy had, for `shoal.domain.check`, and for "/". A server with ports has to be ready still. */
+/** Waits for the completions that the copy had, for `shoal.domain.check`, and for the pages. A server with ports has to be ready still. */
 export async function checkProduction(
   modules: CheckModules,
   deployment: Deployment,
@@ -47,7 +56,7 @@ export async function checkProduction(
     .map(({ spec }) => ({ name: nameOf(spec), spec: spec! }))
   return (
     (await checkDomains(modules, services, { portTimeoutMs: limitMs, onWait, signal })) ??
-    checkRoots(modules, deployment, { onWait, signal })
+    checkPages(modules, deployment, { onWait, signal })
   )
 }
 
@@ -67,7 +76,8 @@ export async function observeProduction(
       const task = tasksNamed(view, nameOf(spec)).find(isRunning)
       // A node that does not answer gives no reason to expect a page.
       const result = task && (await sendCheck(modules, task, { ...check, Path: `${path}/` }, signal).catch(() => null))
-      return isSuspect(result?.Status ?? NO_RESPONSE) ? [] : [{ service: nameOf(spec), route: name + path }]
+      const [root] = pagesToRequest({ name, path }, [])
+      return !result || failsPage(root!, result, { Path: '' }) ? [] : [{ service: nameOf(spec), route: name + path }]
     }),
   )
   const answeringRoutes = (await Promise.all(answers)).flat()
@@ -84,31 +94,44 @@ export async function observeProduction(
   return ProbeResults.create({ answeringRoutes, ports, completedServices })
 }
 
-/** Requests the root of each route that has answered it on the copy. Other pages may have effects, so they are not requested. */
-async function checkRoots(
+/** Judges the pages that production has answered before the cutover, and the roots that have answered on the copy. */
+async function checkPages(
   modules: CheckModules,
   deployment: Deployment,
-  options: CheckOptions,
+  { onWait, signal }: CheckOptions,
 ): Promise<CheckFailure | null> {
-  const view = modules.store.view()
-  const requests = (deployment.project!.rehearsal!.probes?.answeringRoutes ?? []).flatMap(
-    ({ service: name, route }): PageRequests[] => {
-      const service = view.byName('service', name)
-      const own = service && !isStopped(service) && routesOf(service.spec!).find((r) => r.name + r.path === route)
-      return own
-        ? [{ service: name, name, route, pages: pagesToRequest(own, []), check: own.check, knownRootStatus: 200 }]
-        : []
+  const { store } = modules
+  const answering = deployment.project!.rehearsal!.probes?.answeringRoutes ?? []
+  const allRoutes = allRoutesWith(store.view(), [])
+  const requests = servicesOf(store.view(), deployment.stack).flatMap((one): RecordedRequests[] => {
+    const service = nameOf(one.spec)
+    if (isStopped(one)) return []
+    const task = () => tasksNamed(store.view(), service).find(isRunning)
+    // Without a cutover, the recorded pages have been judged during the update.
+    const recorded = activeCutover(deployment) ? recordedRequests(modules, deployment, one.spec!, task) : []
+    const roots = routesOf(one.spec!).flatMap((own) => {
+      const route = own.name + own.path
+      const pages = pagesToRequest(own, [])
+      const isRecorded = recorded.some((other) => other.route === route && other.pages.some(isRoot))
+      if (isRecorded || !answering.some((other) => other.service === service && other.route === route)) return []
+      return { service, task, route, pages, check: own.check, allRoutes, hasAssets: false }
+    })
+    return [...recorded, ...roots]
+  })
+  const limits = { startingWaitMs: readyLimitMs(deployment), errorWaitMs: ERROR_WAIT_MS }
+  const pages = await judgeRoutes(modules, requests, {
+    startingWaitMs: limits.startingWaitMs,
+    limitMs: (route, failure, result) =>
+      result ? productionLimitMs(route.pages, failure, result, limits) : ERROR_WAIT_MS,
+    requestsAssets: () => true,
+    onRetry: async ([first], limitMs) => {
+      if (limitMs > ERROR_WAIT_MS)
+        await onWait(waitText(`${first!.service} to answer for ${first!.route}`, limits.startingWaitMs))
     },
-  )
-  const startingWaitMs = readyLimitMs(deployment)
-  const found = await Promise.all(
-    requests.map((request) => requestPages(modules, request, { ...options, startingWaitMs })),
-  )
-  const unasked = requests[found.indexOf(null)]
-  if (unasked)
-    return { code: 'nodeFailed', message: `service ${unasked.name}: its node could not be asked for its pages` }
-  const lines = failureTexts(found.flatMap((failures) => failures!)).map(
-    ({ service, text }) => `service ${service}: ${text}`,
-  )
-  return lines.length > 0 ? { code: 'checkFailed', message: lines.join('\n') } : null
+    signal,
+  })
+  if (!pages)
+    return { code: 'nodeFailed', message: `service ${requests[0]!.service}: a node could not be asked for its pages` }
+  const lines = failureTexts(pages).map(({ service, text }) => `service ${service}: ${text}`)
+  return lines.length > 0 ? { code: 'checkFailed', message: lines.join('\n'), pages } : null
 }

@@ -110,3 +110,7 @@ export function rehearsalJson(deployment: Deployment): RehearsalJson | undefined
     RestoreError: activeCutover(deployment)?.restoreError ?? '',
   }
 }
+
+/** Returns the pages that have failed in production, each with its failure. Only the deployment's own status names them. */
+export const failedPages = ({ verification }: Deployment): string[] | undefined =>
+  verification?.failures.length ? verification.failures.map((f) => `${pageOf(f)}: ${f.message}`) : undefined

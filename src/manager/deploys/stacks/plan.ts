@@ -43,7 +43,14 @@ import { type Conditions, judged } from './convergence.js'
 import { awaitedCheckText, dependencyHealth, excusedDependency, withUnverifiedWarning } from './health-checks.js'
 import { withRequestWarnings } from './request-notes.js'
 import { jobsText, runningJobs, stopsJob } from './running-jobs.js'
-import { checkPages, hasStartedOnCopy, lateStartError, startingTasks, withStartupWarning } from './starting-tasks.js'
+import {
+  checkReportedStatuses,
+  failedVerification,
+  hasStartedOnCopy,
+  lateStartError,
+  startingTasks,
+  withStartupWarning,
+} from './starting-tasks.js'
 import { deployStepsOf, hasFailed, isApplied, isWaiting, nameOf, serviceNamed } from './steps.js'
 import { unattendedLimitMs } from './time-limit.js'
 import { EndpointClaims } from './transfers.js'
@@ -266,8 +273,10 @@ function checked(
   if (reason === 'completed' && desired > 0 && service && isServer(service, mustBeHealthy))
     return fail('task: exited with status 0, but it is a server: it has a health check or a domain')
   if (service && hasStartedOnCopy(input, service, condition)) return { ...step, state: StepState.STEP_CONVERGED }
+  const unverified = service && failedVerification(input, step, service)
+  if (unverified) return unverified
   const next = judged(step, condition)
-  const pages = service && checkPages(input, service)
+  const pages = service && checkReportedStatuses(input, service)
   if (pages?.error) return fail(pages.error)
   if (pages?.isPending && next.state === StepState.STEP_CONVERGED) return step
   const isIncomplete = mustComplete && (reason === 'job_running' || reason === 'stable')

@@ -32,6 +32,8 @@ export type ServiceChange = Pick<DeploymentStep, 'spec' | 'previousSpec'> &
 export interface NextRelease {
   readonly stack: string
   readonly changes: readonly ServiceChange[]
+  /** The deploy's further changes. They are not compared, but decide which services have data. */
+  readonly otherChanges?: readonly ServiceChange[]
   /** It describes the team's own code. Without it, all code is a third party's. */
   readonly manifest?: ProjectManifest | null | undefined
   /** As in `CheckoutJson.CodeNotes`. */
@@ -59,9 +61,11 @@ interface Comparison extends NextRelease {
 
 /** Returns the most careful method that any of the changes needs. Null if they change neither code nor settings of a container. */
 export function compareReleases(view: ReadView, next: NextRelease): ReleaseChange | null {
-  const { stack, changes } = next
-  const changed = changes.filter(({ action, spec }) => action !== StepAction.STEP_KEEP && spec?.task?.container)
-  const all = [...servicesOf(view, stack).map(({ spec }) => spec!), ...changed.map(({ spec }) => spec!)]
+  const { stack, changes, otherChanges = [] } = next
+  const isChange = ({ action, spec }: ServiceChange): boolean =>
+    action !== StepAction.STEP_KEEP && Boolean(spec?.task?.container)
+  const changed = changes.filter(isChange)
+  const all = [...servicesOf(view, stack), ...otherChanges.filter(isChange), ...changed].map(({ spec }) => spec!)
   const releases = next.manifest?.code.length ? presentReleases(view, stack) : []
   const comparison = { ...next, view, releases, specs: [...new Map(all.map((spec) => [nameOf(spec), spec])).values()] }
   const results = changed.flatMap((change) => compareService(comparison, change) ?? [])

@@ -1,10 +1,20 @@
 // What the tasks of a project that are starting up mean for its deployment (docs/reference/projects.md, "Slow starts"). Pure.
-import { type Deployment, DeploymentState, type DeploymentStep, type Service, StepAction, type Task } from '#proto'
+import {
+  type Deployment,
+  DeploymentState,
+  type DeploymentStep,
+  type Service,
+  StepAction,
+  StepState,
+  type Task,
+  TaskState,
+  VerificationState,
+} from '#proto'
 import { secondsText } from '../../../common/index.js'
 import { CHECK_LABEL } from '../../../common/rules/domain-labels.js'
-import { hasRehearseSetting } from '../../../common/rules/rehearse-setting.js'
 import type { ServiceCondition } from '../../../common/rules/service-condition.js'
 import {
+  awaitsResponse,
   failsCheck,
   hasBrokenRoot,
   isStartingStatus,
@@ -14,6 +24,7 @@ import {
   startupRequests,
   startupText,
 } from '../../../common/rules/startup.js'
+import { isUnverified } from '../../../common/rules/verification.js'
 import {
   clusterMs,
   DEFAULT_MONITOR_MS,
@@ -21,11 +32,13 @@ import {
   isReady,
   isRunning,
   isUnready,
+  isWanted,
   joinsGateway,
   millis,
+  stateOf,
   statusMs,
 } from '../../objects/index.js'
-import { activeCutover, ownerOfCopy, readyLimitMs, startLimitMs } from '../../project-policy/index.js'
+import { activeCutover, judgesPages, ownerOfCopy, readyLimitMs, startLimitMs } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 
 /** How long a ready task may answer "/" or its check with an error before its update has failed, in ms. */
@@ -33,7 +46,7 @@ const BROKEN_PAGE_MS = 30_000
 
 /** Returns the service's tasks that run, but have not finished their start. */
 export const startingTasks = (view: ReadView, service: Service): Task[] =>
-  view.tasksOfService(service.id).filter((task) => isRunning(task) && isStartingUp(task))
+  view.tasksOfService(service.id).filter((task) => isRunning(task) && (isStartingUp(task) || isUnverified(task)))
 
 /** A deployment at one moment. `nowMs` is cluster time. */
 interface Progress {
@@ -63,6 +76,10 @@ export function lateStartError({ view, deployment, nowMs }: Progress, step: Depl
   if (deployment.state !== DeploymentState.DEPLOYMENT_RUNNING || !probes) return ''
   const isClosed = activeCutover(deployment) !== null
   const hasAnswered = isClosed && probes.answeringRoutes.some((route) => route.service === step.name)
+  const awaitsHealth = (task: Task): boolean =>
+    isWanted(task) && stateOf(task) === TaskState.TASK_STARTING && nowMs - statusMs(task) > readyLimitMs(deployment)
+  if (hasAnswered && view.tasksOfService(service.id).some(awaitsHealth))
+    return `after ${secondsText(readyLimitMs(deployment))}, a task has not passed its health check; if it needs longer, give a --wait-timeout`
   for (const task of startingTasks(view, service)) {
     if (!hasAnswered && requiredPorts(task).length === 0) continue
     const isLate = nowMs - statusMs(task) > readyLimitMs(deployment)
@@ -74,17 +91,38 @@ export function lateStartError({ view, deployment, nowMs }: Progress, step: Depl
   return ''
 }
 
+/** Returns the step as failed if the verification of its service has, and the update cannot go on; otherwise null. */
+export function failedVerification(
+  { view, deployment }: Progress,
+  step: DeploymentStep,
+  service: Service,
+): DeploymentStep | null {
+  const { verification, options } = deployment
+  if (!judgesPages(deployment) || verification?.failedService !== step.name) return null
+  const { error: message, keepsRelease } = verification
+  const isStuck = (task: Task): boolean =>
+    isWanted(task) &&
+    (task.verification?.state === VerificationState.VERIFICATION_FAILED ||
+      (!isUnverified(task) && awaitsResponse(task)))
+  if (keepsRelease && !view.tasksOfService(service.id).some(isStuck)) return null
+  return { ...step, state: StepState.STEP_FAILED, message, isStillStarting: keepsRelease && options!.rollbackOnFailure }
+}
+
 /**
- * Judges the `shoal.domain.check` of a rolling update's new tasks, and with the setting `rehearse` also "/", in place of a
- * rehearsal's page probes. The update has to wait while the result is pending.
+ * Judges "/" and `shoal.domain.check` by what the nodes of new tasks report, for an update without a verification: while a node
+ * runs 0.9.0, and for `stack deploy`. The update has to wait while the result is pending.
  */
-export function checkPages(
+export function checkReportedStatuses(
   { view, deployment, nowMs }: Progress,
   service: Service,
 ): { readonly isPending: boolean; readonly error: string } {
-  const { state, project, options, meta, dataRestore } = deployment
+  const { state, project, options, meta, dataRestore, verification } = deployment
   const applies =
-    state === DeploymentState.DEPLOYMENT_RUNNING && !options?.rollbackTo && !dataRestore && !project?.rehearsal?.cutover
+    state === DeploymentState.DEPLOYMENT_RUNNING &&
+    !options?.rollbackTo &&
+    !dataRestore &&
+    !project?.rehearsal?.cutover &&
+    !verification
   // A first deploy has no earlier response, and neither has the update of a site that is failing.
   const tasks = (applies ? view.tasksOfService(service.id) : []).filter(
     (task) =>
@@ -93,7 +131,7 @@ export function checkPages(
       (task.startupProbe?.rootStatus ?? null) !== null &&
       millis(task.meta!.createdAt) >= millis(meta!.createdAt),
   )
-  const judgesRoot = tasks.length > 0 && hasRehearseSetting(project?.manifest)
+  const judgesRoot = Boolean(project?.manifest)
   const errorOf = ({ status, startupProbe }: Task): string => {
     const { rootStatus = null, checkStatus = null } = status!.startup ?? {}
     if (judgesRoot && hasBrokenRoot(rootStatus, startupProbe))

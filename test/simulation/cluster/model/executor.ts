@@ -49,7 +49,6 @@ export function createExecutor(daemon: Daemon): Executor {
           ...gateway,
           drainedHoldIds: holds.drainedIds,
           closureIds: holds.closureIds,
-          longWaits: holds.longWaits,
         },
         disk: host.raftDisk.full > 0 ? FULL_DISK : null,
         ...host.description,

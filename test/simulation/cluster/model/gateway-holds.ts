@@ -1,5 +1,5 @@
 // The holds of a host's gateway. The rules and the reports are the real ones; HAProxy's requests are modelled.
-import { type GatewayUpdate, type LongWait, NetworkEndpoint, type ServedDomain } from '#proto'
+import { type GatewayUpdate, NetworkEndpoint, type ServedDomain } from '#proto'
 import type { RoutePaths } from '../../../../src/common/api/rehearsal.js'
 import { intBetween } from '../../../../src/common/index.js'
 import type { RouteStats } from '../../../../src/worker/gateway/contract.js'
@@ -19,8 +19,6 @@ export class Gateways {
   readonly openDomains = new Map<Host, ReadonlySet<string>>()
   /** What each gateway reports as the paths that visitors use. */
   readonly visitedPaths: RoutePaths[] = []
-  /** What each gateway reports as long waits for a task. */
-  readonly longWaits: LongWait[] = []
 }
 
 export class GatewayHolds {
@@ -41,10 +39,6 @@ export class GatewayHolds {
 
   get drainedIds(): string[] {
     return this.#monitor.drainedIds
-  }
-
-  get longWaits(): LongWait[] {
-    return [...this.host.sim.state(Gateways).longWaits]
   }
 
   /** Whether the gateway would hold the domain's requests if its last ready task were stopped now. */

@@ -398,28 +398,6 @@ test.serial('each planned replacement holds requests until the new task works, a
   }),
 )
 
-test.serial('a deploy says if requests have waited long for a single replica', (t) =>
-  simulate({ hosts: ['m1'] }, async (sim) => {
-    const shop = new Shop(sim)
-    await shop.create({ db, web })
-    const deploy = (replicas: number): Promise<string> => {
-      shop.release({ db, web: { ...web, replicas } })
-      return shop.succeed('deploy')
-    }
-    t.notRegex(await deploy(1), /requests waited/)
-    const { byHost, longWaits } = sim.state(Gateways)
-    sim.containerStarted.on(({ task }) => {
-      longWaits.push({ taskId: task.id, waitedMs: 4000 })
-      for (const gateway of byHost.values()) gateway.report()
-    })
-    t.regex(
-      await deploy(1),
-      /requests waited for up to 4 ?s while the only replica of shop_web .*replicas: 2.*start-first/,
-    )
-    t.notRegex(await deploy(2), /requests waited/)
-  }),
-)
-
 test.serial('after a move or a restore, requests are held until the database works again', (t) =>
   simulate({ hosts: ['m1', 'w1'] }, async (sim) => {
     const shop = new Shop(sim)
