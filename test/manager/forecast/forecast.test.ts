@@ -362,7 +362,7 @@ testTable('no promise relies on a server that may fail with the host', [], faili
 
 const dependencies = [{ service: 'shop_db', condition: 'service_healthy', isOptional: false }]
 const manifest = ProjectManifest.create({
-  services: [{ name: 'web', service: 'shop_web', profiles: [], dependsOn: dependencies }],
+  services: [{ name: 'web', service: 'shop_web', profiles: [], mayStartFirst: false, dependsOn: dependencies }],
 })
 
 testTable(

@@ -26,6 +26,7 @@ async function project(t: ExecutionContext, nodeByName: Record<string, string>, 
     name,
     service: `shop_${name}`,
     profiles: [],
+    mayStartFirst: false,
     dependsOn: i > 0 ? [{ service: `shop_${names[i - 1]}`, condition: 'service_healthy', isOptional: false }] : [],
   }))
   await c.store.update((tx) =>

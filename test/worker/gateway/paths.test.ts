@@ -3,6 +3,7 @@ import http from 'node:http'
 import test from 'ava'
 import { PATHS_PER_ROUTE_MAX, type PathCount } from '../../../src/common/api/rehearsal.js'
 import { parsePaths } from '../../../src/worker/gateway/haproxy-paths.js'
+import { until } from '../../support/until.js'
 import { proxyTest, site } from './proxy-kit.js'
 
 proxyTest('the pages and the paths of API clients that have worked several times are remembered', async (t, kit) => {
@@ -43,4 +44,29 @@ test('a path belongs to its longest route, which keeps only the most frequent on
   ])
   t.deepEqual([api, others], [['a.test/api', '/api', '/api/v1'], []])
   t.deepEqual([root!.slice(0, 3), root!.length], [['a.test', '/apis', '/0'], 1 + PATHS_PER_ROUTE_MAX])
+})
+
+proxyTest('the pages that browsers have opened are kept apart, by name, and outlast a reload', async (t, kit) => {
+  const server = http.createServer(({ url }, response) => {
+    response.writeHead(Number(url!.slice(1)) || 200, { connection: 'close' }).end()
+  })
+  const domains = [site('*.a.test', { port: await kit.listen(server) })]
+  await kit.apply(domains)
+  const browser = { accept: 'text/html,application/xhtml+xml,*/*;q=0.8' }
+  for (let i = 0; i < 3; i++) {
+    for (const path of ['/cart', '/about', '/302', '/cart?page=2']) await kit.get(`x.a.test${path}`, browser)
+    await kit.get('x.a.test/cron', { accept: '*/*' })
+    await kit.get('x.a.test/order', browser, { method: 'POST' })
+    await kit.get('y.a.test/other', browser)
+  }
+  const opened = async (): Promise<string> => {
+    const [{ Host, Pages = [] } = {}] = await kit.proxy.visitedPaths()
+    return [Host, ...Pages.map(({ Path, Requests }) => `${Path} ${Requests}`).sort()].join()
+  }
+  const expected = 'x.a.test,/about 3,/cart 3'
+  t.is(await opened(), expected)
+  const pid = await kit.pid()
+  await kit.apply(domains, { trustedProxies: ['10.0.0.0/8'] })
+  t.not(await kit.pid(), pid)
+  await until('the new process has the pages', async () => (await opened()) === expected)
 })

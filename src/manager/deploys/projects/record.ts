@@ -82,6 +82,7 @@ function manifestOfSpecs(stack: string, specs: readonly ServiceSpec[]): ProjectM
       service: nameOf(spec),
       dependsOn: [],
       profiles: [],
+      mayStartFirst: false,
     })),
     paths: [...new Map(paths.map((path) => [path.source, path])).values()],
   })

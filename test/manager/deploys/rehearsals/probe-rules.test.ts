@@ -6,14 +6,18 @@ import {
   comparedFailures,
   comparedPage,
   countedFailures,
+  countedFailures,
   ERROR_WAIT_MS,
+  failsPage,
   failureTexts,
   isShared,
-  isSuspect,
   monitorPeriodMs,
   type Page,
   pagesToRequest,
+  productionLimitMs,
+  productionPages,
   retryMs,
+  visitedHost,
 } from '../../../../src/manager/deploys/rehearsals/probe-rules.js'
 import { fatalExit, type Slot } from '../../../../src/manager/deploys/rehearsals/task-exits.js'
 
@@ -75,7 +79,7 @@ function verdictOf(answers: Answers): 'passed' | 'compared' | 'failed' {
     countedFailures(
       pages
         .map((one) => ProbeFailure.create({ ...one, route: 'a.test', status: answers[one.path]?.[revision] ?? 200 }))
-        .filter(({ status }) => isSuspect(status)),
+        .filter((one) => failsPage(one, responseWith(one.status), { Path: '' })),
     )
   const failures = request(pagesToRequest({ name: 'a.test', path: '' }, [report]), 1)
   if (failures.length === 0) return 'passed'
@@ -132,4 +136,53 @@ test('the texts of failures name no path other than the root', (t) => {
       'a page of a.test/api that visitors use has failed: status 500',
     ],
   )
+})
+
+function responseWith(Status: number, Failure = Status > 0 && Status < 400 ? '' : `status ${Status}`) {
+  return { Status, Failure, IsClosed: false }
+}
+
+const counts = (...paths: string[]) => paths.map((Path, i) => ({ Path, Requests: 100 - i }))
+const ROUTE = { name: 'a.test', path: '', check: { Path: '' } }
+
+test('production gets its check, its root and the ten pages that browsers have opened most', (t) => {
+  const pages = Array.from({ length: 12 }, (_, i) => `/${i}`)
+  const report = { Route: 'a.test', Paths: counts('/cron'), ApiPaths: counts('/hook'), Pages: counts('/', ...pages) }
+  t.deepEqual(
+    productionPages({ ...ROUTE, check: { Path: '/up' } }, [report], 'a.test').map(({ path }) => path),
+    ['/up', '/', ...pages.slice(0, 10)],
+  )
+})
+
+test('a wildcard is requested at the name that visitors use most, with the pages of that name', (t) => {
+  const route = { ...ROUTE, name: '*.a.test' }
+  const report = (Host: string, ...paths: string[]) => ({ Route: '*.a.test', Paths: [], ApiPaths: [], Host, Pages: counts(...paths) })
+  const reports = [report('x.a.test', '/x'), report('y.a.test', '/y', '/z')]
+  const host = visitedHost(route, reports)!
+  t.deepEqual([host, ...productionPages(route, reports, host).map(({ path }) => path)], ['y.a.test', '/', '/y', '/z'])
+})
+
+test('400, 403 and endless redirects count as 404 does, and 401 and 429 fail no page', (t) => {
+  const report = { Route: 'a.test', Paths: [], ApiPaths: [], Pages: counts('/a', '/b', '/c') }
+  const pages = productionPages(ROUTE, [report], 'a.test')
+  const failed = (response: ReturnType<typeof responseWith>, ...paths: string[]): number =>
+    countedFailures(
+      pages
+        .filter((one) => paths.includes(one.path) && failsPage(one, response, ROUTE.check))
+        .map((one) => ProbeFailure.create({ ...one, route: 'a.test', status: response.Status })),
+    ).length
+  for (const response of [responseWith(400), responseWith(403), responseWith(404), responseWith(302, 'endless')])
+    t.deepEqual([failed(response, '/a'), failed(response, '/a', '/b', '/c'), failed(response, '/')], [0, 3, 1])
+  for (const status of [302, 401, 429]) t.is(failed(responseWith(status), '/', '/a', '/b', '/c'), 0)
+  t.is(failed(responseWith(500), '/a'), 1)
+  t.false(failsPage({ ...pages[1]!, isSlow: true }, responseWith(0), ROUTE.check), 'a slow page may time out')
+})
+
+test('in production, only the first page can say that the application is starting', (t) => {
+  const pages = productionPages(ROUTE, [{ Route: 'a.test', Paths: [], ApiPaths: [], Pages: counts('/a') }], 'a.test')
+  const limits = { startingWaitMs: 45_000, errorWaitMs: 3000, failsOnLoopback: true }
+  const limitMs = (index: number, status: number, IsOnLoopback = false): number =>
+    productionLimitMs(pages, ProbeFailure.create({ ...pages[index], status }), { ...responseWith(status), IsOnLoopback }, limits)
+  t.deepEqual([limitMs(0, 502), limitMs(0, 0), limitMs(0, 500), limitMs(0, 0, true)], [45_000, 45_000, 3000, 10_000])
+  t.deepEqual([limitMs(1, 502), limitMs(1, 0)], [3000, 14_000])
 })
