@@ -13,7 +13,7 @@ import { hasVisiblePorts } from '../../../src/worker/executor/readiness.js'
 import { LISTEN_POLL_MS, LISTEN_TIMEOUT_MS } from '../../../src/worker/gateway/options.js'
 import { initialState } from '../../../src/worker/gateway/proxy-state.js'
 import { waitForListener } from '../../../src/worker/gateway/readiness.js'
-import { listeningPorts, reachablePorts } from '../../../src/worker/gateway/task-sockets.js'
+import { listeningPorts, loopbackSockets, reachablePorts } from '../../../src/worker/gateway/task-sockets.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 
 const HEADER = '  sl  local_address rem_address   st\n'
@@ -87,4 +87,10 @@ test('a rehearsal expects the ports on any address except loopback', (t) => {
     reachablePorts(STARTING + [...loopback, ...reachable].map((local) => socket(local)).join('')),
     [22, 80, 5432],
   )
+  t.deepEqual(loopbackSockets([...loopback, ...reachable].map((local) => socket(local)).join('')), [
+    '127.0.0.1:1',
+    '127.0.0.11:53',
+    '[::1]:2',
+    '127.0.0.1:3',
+  ])
 })
