@@ -9,6 +9,7 @@ const THIS_RELEASE = '0.10.0'
 const SINCE_0_10_0 = [
   'automatic-rollback', // the rollback of a project's release after its deploy has succeeded
   'raft-format-6', // format 6 of the Raft log
+  'verified-updates', // the pages that an update has to answer, and the tasks that get no connections until then
 ] as const
 
 /** The features that a leader of the previous release checks. This release only reports them. */
