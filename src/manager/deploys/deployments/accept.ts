@@ -136,7 +136,7 @@ export async function acceptDeployment(
     copyEnv(tx, request)
     noteStoppedDeploy(tx, request)
     recordAutomaticRollback(tx, request, baseRevision)
-    const rollbackWindow = plannedRollbackWindow(tx, request, { manifest: deployment.project?.manifest, steps })
+    const rollbackWindow = plannedRollbackWindow(tx, deployment, steps)
     const dataRestore = beginDataRestore(tx, request, newObjectId())
     const updatedByOthers = request.project?.isPartial
       ? changedOutside(tx, { ...deployment, baseRevision, stepCount: requested.length })

@@ -4,10 +4,8 @@ import {
   type Deployment,
   DeploymentState,
   type DeploymentStep,
-  type DeployRequest,
   type Meta,
   MountType,
-  type ProjectManifest,
   RollbackWindow,
   type ServiceSpec,
   StepAction,
@@ -15,12 +13,11 @@ import {
 import type { ClusterMs } from '../../../common/index.js'
 import { DECLARED_IMAGE_LABEL } from '../../../common/rules/project-images.js'
 import { SOURCE_LABEL } from '../../../common/rules/source-label.js'
-import { clusterMs, equal, isScheduledUpdate, managersSupport, stackOf, usesGateway } from '../../objects/index.js'
+import { clusterMs, equal, isScheduledUpdate, managersSupport, stackOf } from '../../objects/index.js'
 import { codeOf, migrationsDigest } from '../../releases/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { stackVolumes, VolumeIndex } from '../../volume-model/index.js'
 import { updateRecord } from '../projects/record.js'
-import { mayMigrateData } from '../stacks/release-change.js'
 import { revisionsOf, specsOf } from '../stacks/revisions.js'
 import { haveSameDefinitions } from '../stacks/stored-spec.js'
 
@@ -30,24 +27,20 @@ export const ROLLBACK_WINDOW_MS = 5 * 60_000
 /** Returns the window of a deployment that is being accepted; null if its release may migrate data, or has to stay. */
 export function plannedRollbackWindow(
   view: ReadView,
-  { stack, options, project }: DeployRequest,
-  {
-    manifest,
-    steps,
-  }: { readonly manifest: ProjectManifest | null | undefined; readonly steps: readonly DeploymentStep[] },
+  { stack, options, project, verification }: Deployment,
+  steps: readonly DeploymentStep[],
 ): RollbackWindow | null {
   const record = view.get('projectRecord', stack)
-  if (!project?.checkout || !options?.rollbackOnFailure || !managersSupport(view, 'automatic-rollback')) return null
+  // Only the update of a project with a domain has a verification.
+  if (!verification || verification.mayHaveMigrated || !options?.rollbackOnFailure) return null
+  if (!record || !project?.manifest || !managersSupport(view, 'automatic-rollback')) return null
   // Otherwise a visitor who causes errors could keep each fix out.
-  if (!record || record.automaticRollback) return null
-  if (!specsOf(view, stack).some((spec) => usesGateway({ spec }))) return null
-  const changes = steps.filter(({ action }) => action !== StepAction.STEP_KEEP)
+  if (record.automaticRollback) return null
   // The data may have the new release's migrations from a deploy that has failed.
   const keepsMigrations = ({ action, spec, previousSpec }: DeploymentStep): boolean =>
-    action === StepAction.STEP_UPDATE &&
-    migrationsDigest(codeOf(record.manifest, previousSpec!)) === migrationsDigest(codeOf(manifest, spec!))
-  const mayMigrate = !changes.every(keepsMigrations) || mayMigrateData(view, { stack, changes, manifest })
-  return changes.length > 0 && !mayMigrate ? RollbackWindow.create() : null
+    action !== StepAction.STEP_UPDATE ||
+    migrationsDigest(codeOf(record.manifest, previousSpec!)) === migrationsDigest(codeOf(project.manifest, spec!))
+  return steps.every(keepsMigrations) ? RollbackWindow.create() : null
 }
 
 /** Whether the stack differs from the revision before the deployment in its code, and in nothing else but replicas. */
@@ -101,7 +94,7 @@ export function withRollbackWindow(tx: Transaction, ended: Deployment): Deployme
   } else if (rollback && isSuccess && isUserDeploy) updateRecord(tx, stack, { automaticRollback: null })
   if (!rollbackWindow) return ended
   // An earlier value of a variable or a secret may no longer be valid.
-  const opens = isSuccess && hasChangedOnlyCode(tx, ended)
+  const opens = isSuccess && isUserDeploy && hasChangedOnlyCode(tx, ended)
   return { ...ended, rollbackWindow: opens ? { openedAt: tx.now, dataIds: dataIdsOf(tx, stack) } : null }
 }
 

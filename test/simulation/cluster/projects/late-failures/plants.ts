@@ -15,7 +15,7 @@ export const LATE_FAILURE_PLANTS: Readonly<Record<string, CodeChange>> = {
     bug: 'the deploy after an automatic rollback is rolled back too',
     check: 'rollback',
     file: WINDOW,
-    replace: ['|| record.automaticRollback)', '|| (!BUG && record.automaticRollback))'],
+    replace: ['if (record.automaticRollback)', 'if (!BUG && record.automaticRollback)'],
   },
   revertedVariable: {
     bug: 'an automatic rollback brings back an old variable',
