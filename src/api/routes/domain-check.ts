@@ -1,5 +1,6 @@
 // The routes by which the leader probes the tasks of a rehearsed deploy: their pages and ports, and the paths that visitors use.
 
+import { SLOW_REQUEST_TIMEOUT_MS } from '../../common/rules/startup.js'
 import { once } from 'node:events'
 import { get, type IncomingHttpHeaders, type IncomingMessage } from 'node:http'
 import { connect } from 'node:http2'
@@ -28,6 +29,7 @@ const BODY = {
   H2C: 'boolean',
   ReadsPage: 'boolean',
   AsVisitor: 'boolean',
+  WaitsLonger: 'boolean',
 } as const
 /** How long a task has for the headers of its response, in ms, as with a gateway's check. */
 const TIMEOUT_MS = 9000
@@ -65,7 +67,8 @@ export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
     async ({ params, body }): Promise<DomainCheckResult> => {
       const check = strictObject<DomainCheckJson>(body, BODY, 'check')
       const abort = new AbortController()
-      using _timer = m.clock.after(TIMEOUT_MS, () => abort.abort())
+      const timeoutMs = check.WaitsLonger ? SLOW_REQUEST_TIMEOUT_MS : TIMEOUT_MS
+      using _timer = m.clock.after(timeoutMs, () => abort.abort())
       try {
         const container = m.engine.containers.get(params.id)
         const response = await (m.checkContainer?.(container, check, abort.signal) ??
@@ -84,7 +87,7 @@ export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
         }
       } catch (caught) {
         return {
-          Failure: abort.signal.aborted ? `no response within ${TIMEOUT_MS / 1000} s` : ShoalError.from(caught).message,
+          Failure: abort.signal.aborted ? `no response within ${timeoutMs / 1000} s` : ShoalError.from(caught).message,
           IsClosed: false,
         }
       }

@@ -10,4 +10,6 @@ export interface DomainCheckJson {
   readonly ReadsPage?: boolean
   /** Whether the request accepts HTML as a browser's does, and goes to an address that a gateway can reach. Since 0.10.0. */
   readonly AsVisitor?: boolean
+  /** Whether the task gets `SLOW_REQUEST_TIMEOUT_MS` for its response. Since 0.10.0. */
+  readonly WaitsLonger?: boolean
 }

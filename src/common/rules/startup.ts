@@ -24,6 +24,9 @@ export const OTHER_PORTS_WAIT_MS: Readonly<Record<PortRequirement, number>> = {
 /** How long a response that may be intended delays a task, in ms: a 404, and the starting page of a first deploy. */
 export const RESPONSE_WAIT_MS = 2 * 60_000
 
+/** How long "/" may take after a timeout, in ms. An application that has just started may be slow, with empty caches and a queue of requests. */
+export const SLOW_REQUEST_TIMEOUT_MS = 45_000
+
 /** Whether an application, or its proxy, answers with this status while it starts. */
 export const isStartingStatus = (status: number | null): boolean =>
   status === NO_RESPONSE || status === 502 || status === 503 || status === 504

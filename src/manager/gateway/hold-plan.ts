@@ -4,7 +4,7 @@ import { awaitsHealthCheck } from '../../common/rules/health-checks.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { holdPeriodMs } from '../../common/rules/request-hold.js'
 import { clusterMs, equal, isLostNode, isReady, isRunning, statusMs, usesGateway } from '../objects/index.js'
-import { holdLimitMs, isAwaitedInHolds, isHeldFor, waitsFor } from '../project-policy/index.js'
+import { holdLimitMs, isAwaitedInHolds, isHeldFor, verifyingDeployment, waitsFor } from '../project-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { currentStatus, selectedNodes } from './gateway-nodes.js'
 import { HOLD_DRAIN_MAX_MS, HOLD_START_MS } from './options.js'
@@ -51,7 +51,8 @@ export function planHolds(view: ReadView, requests: readonly Task[], nowMs: numb
   }
   // Gateways report only on holds that are stored.
   for (const task of writes.length > 0 ? [] : waiting) {
-    const own = [...holds].filter(([, hold]) => hold?.serviceIds.includes(task.serviceId))
+    // The task's node waits for the running requests of its own routes.
+    const own = [...holds].filter(([{ id }, hold]) => id !== task.serviceId && hold?.serviceIds.includes(task.serviceId))
     const isOver = ([service, hold]: (typeof own)[number]): boolean =>
       isDrained(view, hold!) ||
       hasPassed(clusterMs(task.hold!.since) + Math.min(HOLD_DRAIN_MAX_MS, holdLimitMs(view, service) / 3))
@@ -72,10 +73,12 @@ interface HoldInput {
 function nextHold(view: ReadView, input: HoldInput, hasPassed: (timeMs: number) => boolean): RouteHold | null {
   const { service, route, waiting, nowMs } = input
   const hold = route.hold && !hasPassed(route.hold.sinceMs + holdPeriodMs(route)) ? route.hold : null
-  // Gateways hold for the service's own tasks without the leader.
+  // Gateways hold for the service's own tasks without the leader, but a busy one may learn of a stop only after the task's end.
+  const isAwaited = (restarted: Service): boolean =>
+    restarted.id === service.id ? verifyingDeployment(view, service) !== null : isHeldFor(view, service, restarted)
   const asking = waiting
     .flatMap((task) => view.get('service', task.serviceId) ?? [])
-    .flatMap((restarted) => (isHeldFor(view, service, restarted) ? restarted.id : []))
+    .flatMap((restarted) => (isAwaited(restarted) ? restarted.id : []))
   const restarting = (hold?.serviceIds ?? []).filter((id) => isRestarting(view, id, hasPassed))
   const serviceIds = [...new Set([...restarting, ...asking])].sort()
   if (serviceIds.length === 0) return null

@@ -1,4 +1,5 @@
 // Which new tasks a deployment verifies, and in which order they replace the old ones (docs/internals/verification.md). Pure.
+import { isOfProject } from '../../common/rules/listening.js'
 import {
   type Deployment,
   DeploymentState,
@@ -19,6 +20,7 @@ export function verifyingDeployment(
   view: Pick<View, 'list'>,
   { spec }: Service,
 ): { readonly deployment: Deployment; readonly entry: VerifiedService } | null {
+  if (!isOfProject(spec?.task)) return null
   const stack = stackOf(spec)
   const deployment = view.list('deployment').find((other) => other.stack === stack && isDeploying(other))
   const entry = deployment?.verification?.services.find(({ name }) => name === specName(spec))

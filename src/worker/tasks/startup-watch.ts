@@ -13,6 +13,7 @@ import {
   NO_RESPONSE,
   RESPONSE_WAIT_MS,
   requiredPorts,
+  SLOW_REQUEST_TIMEOUT_MS,
   type StartupRequests,
   startupRequests,
   startupWait,
@@ -28,8 +29,6 @@ const READY_POLL_MS = 5000
 const LATE_REQUEST_MS = 30_000
 /** How long a task has for the headers of its response, in ms, as with a gateway's check. */
 const REQUEST_TIMEOUT_MS = 9000
-/** The same for "/" after a timeout, in ms. An application that has just started may be slow, with empty caches and a queue of requests. */
-const SLOW_REQUEST_TIMEOUT_MS = 45_000
 /** The most ports that a task reports. Each new one is a Raft write. */
 const PORTS_MAX = 16
 

@@ -9,6 +9,7 @@ import {
   isStartingStatus,
   isStartingUp,
   NO_RESPONSE,
+  SLOW_REQUEST_TIMEOUT_MS,
   startupText,
 } from '../../../common/rules/startup.js'
 import { taskName } from '../../../common/rules/task-template.js'
@@ -93,7 +94,8 @@ export function sendCheck(
   signal: AbortSignal,
 ): Promise<DomainCheckResult> {
   const path = `/shoal/node/containers/${taskName(task)}/check`
-  return askNode(modules, { nodeId: task.nodeId, path, body, timeoutMs: NODE_TIMEOUT_MS, signal })
+  const timeoutMs = NODE_TIMEOUT_MS + (body.WaitsLonger ? SLOW_REQUEST_TIMEOUT_MS : 0)
+  return askNode(modules, { nodeId: task.nodeId, path, body, timeoutMs, signal })
 }
 
 /**

@@ -5,7 +5,7 @@ import { ShoalError } from '../../../common/index.js'
 import { ASSETS_LABEL } from '../../../common/rules/page-assets.js'
 import { NO_RESPONSE } from '../../../common/rules/startup.js'
 import { storedDomainLabels } from '../../gateway/labels.js'
-import { byCreation, isReady } from '../../objects/index.js'
+import { byCreation, isDirty, isReady } from '../../objects/index.js'
 import { canReportEnd } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { specsWith } from '../projects/removals.js'
@@ -36,12 +36,14 @@ type Route = ReturnType<typeof routesOf>[number]
 
 const keyOf = ({ name, path }: Route): string => name + path
 
-/** Returns the service's newest ready task whose node is in contact. */
-export const readyTask = (view: ReadView, service: string): Task | undefined =>
-  tasksNamed(view, service)
+/** Returns a ready task of the service whose node is in contact. It prefers an up-to-date one, and then the oldest, whose caches are filled. */
+export function readyTask(view: ReadView, name: string): Task | undefined {
+  const ready = tasksNamed(view, name)
     .filter((task) => isReady(task) && canReportEnd(view, task))
     .sort(byCreation)
-    .at(-1)
+  const isUpToDate = (task: Task): boolean => !isDirty(task, view.byName('service', name)!, view.get('node', task.nodeId))
+  return ready.find(isUpToDate) ?? ready[0]
+}
 
 /** Stores what the running release answers, unless the deployment has that already. Call it before any service is changed. */
 export async function recordPages(modules: CheckModules, deployment: Deployment, signal: AbortSignal): Promise<void> {

@@ -27,6 +27,7 @@ import {
   type Page,
   type ProductionLimits,
   productionLimitMs,
+  remedyLines,
 } from '../rehearsals/probe-rules.js'
 import {
   judgeRoutes,
@@ -52,6 +53,8 @@ const { VERIFICATION_TRIAL, VERIFICATION_PASSED, VERIFICATION_FAILED } = Verific
 const POLL_MS = 100
 /** How long the nodes may take to send new connections to a task on trial, in ms. A stopping task waits as long. */
 const ENDPOINTS_WAIT_MS = 500
+/** The pause before the pages are judged once more for such a task, in ms. */
+const REPEAT_MS = 2000
 /** How long a page may have an error that visitors get, in ms. */
 const VISIBLE_ERROR_MS = 3000
 /** The least time for a start from the first request on, in ms. A health check may have used the rest. */
@@ -133,7 +136,7 @@ export class Verifier {
     const isJudged =
       isForward &&
       !entry.hasPassed &&
-      !verification.isFinished &&
+      !verification.error &&
       fronts.some(({ spec }) => recordedRequests(this.modules, deployment, spec!).length > 0)
     if (isJudged && hasDomain) return this.#judgeTask(service, entry, tasks[0]!)
 
@@ -165,11 +168,11 @@ export class Verifier {
   /** Fails the release if a task that only has to be ready takes too long. A health check has its own times. */
   async #checkStart(entry: VerifiedService, task: Task): Promise<void> {
     const deployment = this.#deployment
-    const { mayHaveMigrated, routes, isFinished } = deployment.verification!
+    const { mayHaveMigrated, routes, error: earlierError } = deployment.verification!
     const service = this.#view.get('service', task.serviceId)!
     const nowMs = this.modules.clock.monotonic()
     const [socket] = task.status!.startup?.loopbackSockets ?? []
-    if (mayHaveMigrated || isFinished || routes.length === 0 || !(isStartingUp(task) || socket)) return
+    if (mayHaveMigrated || earlierError || routes.length === 0 || !(isStartingUp(task) || socket)) return
     if (awaitedServices(this.#view, deployment, service).length > 0) this.#startedMs.set(task.id, nowMs)
     if (socket && nowMs - this.#loopbackMs.getOrInsert(task.id, nowMs) >= LOOPBACK_WAIT_MS)
       return this.#fail(task, { service: entry.name, error: `a task ${loopbackText(socket)}` })
@@ -212,7 +215,7 @@ export class Verifier {
       failsOnLoopback: !mayHaveMigrated,
     }
     const awaited = (): string[] => (hasDomain ? awaitedServices(this.#view, this.#deployment, service) : [])
-    const failures = await judgeRoutes(this.modules, routes, {
+    const judge = (): Promise<ProbeFailure[] | null> => judgeRoutes(this.modules, routes, {
       startingWaitMs: Number.POSITIVE_INFINITY,
       limitMs: (route, failure, result) =>
         awaited().length > 0 ? Number.POSITIVE_INFINITY : productionLimitMs(route.pages, failure, result, limits),
@@ -227,6 +230,12 @@ export class Verifier {
       if (!ended.signal.aborted) throw error
       return null
     })
+    let failures = await judge()
+    // On a busy node, the proxy may have sent those requests to the old task. The monitor period runs meanwhile.
+    if (failures?.length === 0 && !hasDomain && oldServes) {
+      await clock.sleep(REPEAT_MS, this.#signal)
+      failures = await judge()
+    }
     // The update judges the end of a task.
     if (!present()) return
     if (failures?.length === 0) return this.#pass(task, entry.name)
@@ -282,7 +291,8 @@ export class Verifier {
 
   /** Lets a task serve. With the name of its service, the other new tasks of that need only be ready. */
   #pass(task: Task, judged?: string): Promise<void> {
-    const startMs = Math.max(1, Math.round(this.modules.clock.monotonic() - this.#startedMs.get(task.id)!))
+    // A task that is only ready may listen long before it answers.
+    const startMs = judged ? Math.round(this.modules.clock.monotonic() - this.#startedMs.get(task.id)!) : 0
     return this.#update(task.id, { state: VERIFICATION_PASSED, message: '', startMs }, {}, judged)
   }
 
@@ -301,7 +311,7 @@ export class Verifier {
       hasContainer(task)
     const ofTask = isWanted
       ? { state: VERIFICATION_PASSED, message: '' }
-      : { state: VERIFICATION_FAILED, message: error }
+      : { state: VERIFICATION_FAILED, message: error.split('\n')[0]! }
     const change = { isFinished: true, failedService: service, error, failures: [...failures], keepsRelease }
     return this.#update(task?.id ?? null, ofTask, this.#deployment.verification!.error ? {} : change)
   }
@@ -355,5 +365,10 @@ function describe(
     isStartingFailure(first) &&
     routes.some(({ route, pages }) => route === first.route && pages[0]!.path === first.path)
   const hasLimit = isStarting && !first.message.includes(LOOPBACK_TEXT)
-  return { service, error: waitText(failures) + (hasLimit ? ` ${limitText(limitMs)}` : ''), failures, isStarting }
+  const lines = [
+    waitText(failures) + (hasLimit ? ` ${limitText(limitMs)}` : ''),
+    ...(first.status === 503 ? ['If that is a maintenance page, deploy it with --no-rollback'] : []),
+    ...remedyLines(failures),
+  ]
+  return { service, error: lines.join('\n'), failures, isStarting }
 }

@@ -151,7 +151,7 @@ test.serial('a starting page delays a deploy and is no failing release, and one 
     t.is(status, 1)
     t.regex(
       output,
-      /answers \/ with status 502 after 15 minutes.*shoal.domain.check.*nothing is stopped or rolled back/s,
+      /was rolled back: service shop_web: shop.internal\/ has failed: status 502 after 2m\d+s; if it needs longer/,
     )
   }),
 )
@@ -253,7 +253,7 @@ for (const hasHealthCheck of [false, true])
         t.is(recovered.status, 0, recovered.output)
         const { status, output } = await run('deploy --no-rehearse', '3')
         t.is(status, 1, output)
-        t.regex(output, /answers \/ with status 500, where the previous release had 200/)
+        t.regex(output, /shop.internal\/ has failed: status 500/)
         t.deepEqual(sim.containers('shop_web').map(versionOf), ['2'])
       }),
   )
@@ -270,7 +270,7 @@ test.serial('a rolling update that fails its check is rolled back, and a first d
     t.is((await run('deploy', '2')).status, 0)
     const { status, output } = await run('deploy', '3')
     t.is(status, 1, output)
-    t.regex(output, /answers its shoal.domain.check with status 500/)
+    t.regex(output, /the shoal.domain.check of shop.internal has failed: status 500/)
     t.deepEqual(sim.containers('shop_web').map(versionOf), ['2'])
   }),
 )

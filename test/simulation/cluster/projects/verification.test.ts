@@ -77,7 +77,7 @@ test.serial('a release that does not answer as the running one reaches no visito
       ['cart', /a page of shop.internal that visitors use has failed: status 500\n {2}shop.internal\/cart: status 500/],
       ['healthy-cart', /shop.internal\/cart: status 500/],
       ['asset', /its script \/app.js is answered with status 404/],
-      ['silent', /shop.internal\/ has failed: no response within 9 s after 45s/],
+      ['silent', /shop.internal\/ has failed: no response within \d+ s after 45s/],
       ['closed', /shop.internal\/ has failed: no connection after 45s/],
     ] as const) {
       const { status, output, seconds } = await shop.release(code)
@@ -108,7 +108,12 @@ test.serial('a service that has to stop first is held through the verdict and th
     const shop = await new Shop(sim).create(WITH_UPLOADS)
     const limitsMs: number[] = []
     sim.containerStarted.on(() => limitsMs.push(holdLimitMs(sim.view(), sim.service('shop_web')!)))
+    const isHeldAtStop: boolean[] = []
+    sim.containers('shop_web')[0]!.exited.on(() => {
+      isHeldAtStop.push(sim.state(Gateways).byHost.values().every((gateway) => gateway.stats().some(({ hold }) => hold?.id)))
+    })
     const { status, output, seconds } = await shop.release('silent')
+    t.deepEqual(isHeldAtStop, [true], 'the gateway has the hold before the old task stops')
     t.deepEqual([status, shop.served], [1, ['1', '', '1']], output)
     t.true(Math.min(...limitsMs) > seconds * 1000)
   }),
@@ -126,6 +131,11 @@ test.serial('after a migration without an undo, only / rolls back, and another p
     t.deepEqual([cart.status, shop.serving()], [1, 'cart'], cart.output)
     t.regex(cart.output, /nothing is rolled back, since the release may have migrated the data/)
     t.deepEqual([(await shop.release('healthy-cart')).status, shop.serving()], [0, 'healthy-cart'], 'it failed before')
+    shop.write({ 'app/migrations/4': 'd' })
+    const starting = await shop.release('maintenance')
+    t.regex(starting.output, /status 503 after 15 minutes.*nothing is stopped or rolled back/s)
+    await sim.clock.sleep(2000)
+    t.deepEqual([starting.status, shop.serving()], [1, 'maintenance'])
   }),
 )
 
@@ -178,5 +188,14 @@ test.serial('a cutover is undone if a page fails that production had', (t) =>
     const { status, output } = await shop.release('cart', 'deploy --skip-copy')
     t.deepEqual([status, shop.serving()], [1, '1'], output)
     t.regex(output, /shop.internal\/cart: status 500/)
+  }),
+)
+
+test.serial('code in a writable path is judged too, and its files are rolled back', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const shop = await new Shop(sim).create({ image: BASE, restart: 'always', volumes: ['./app:/app'] })
+    const { status, output } = await shop.release('cart')
+    t.deepEqual([status, shop.serving(), shop.served.includes('cart')], [1, '1', false], output)
+    t.deepEqual([(await shop.release('2')).status, shop.serving()], [0, '2'])
   }),
 )
