@@ -1,9 +1,9 @@
 // Observes the start of a project's task, for its status (common/rules/startup.ts).
 import { StartupWait, type Task, TaskStartup } from '#proto'
 import type { DomainCheckJson } from '../../common/api/rehearsal.js'
-import { type Clock, millisOf } from '../../common/index.js'
+import { ageOfNodeTime, type Clock, millisOf, nodeTimeOf } from '../../common/index.js'
 import { missingFirstPort } from '../../common/rules/first-start.js'
-import { closedPort, isOfProject, PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
+import { closedPort, domainPorts, isOfProject, PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
 import {
   failsCheck,
   hasBrokenRoot,
@@ -13,11 +13,12 @@ import {
   NO_RESPONSE,
   RESPONSE_WAIT_MS,
   requiredPorts,
+  SLOW_REQUEST_TIMEOUT_MS,
   type StartupRequests,
   startupRequests,
   startupWait,
 } from '../../common/rules/startup.js'
-import type { TaskController } from '../contract.js'
+import type { ObservedTask, TaskController } from '../contract.js'
 
 /** How often a task is observed until it is ready, in ms. The interval grows with the time that it has run. */
 const STARTING_POLL_MIN_MS = 500
@@ -28,8 +29,6 @@ const READY_POLL_MS = 5000
 const LATE_REQUEST_MS = 30_000
 /** How long a task has for the headers of its response, in ms, as with a gateway's check. */
 const REQUEST_TIMEOUT_MS = 9000
-/** The same for "/" after a timeout, in ms. An application that has just started may be slow, with empty caches and a queue of requests. */
-const SLOW_REQUEST_TIMEOUT_MS = 45_000
 /** The most ports that a task reports. Each new one is a Raft write. */
 const PORTS_MAX = 16
 
@@ -99,13 +98,13 @@ export class StartupWatch {
     const task = this.modules.task()
     const required = requiredPorts(task)
     // After an error the task counts as ready, as one whose ports cannot be read, unless it has to open one.
-    const unknown = { ports: required.length > 0 ? [] : null, hasHealthCheck: before.hasHealthCheck }
+    const unknown: ObservedTask = { ports: required.length > 0 ? [] : null, hasHealthCheck: before.hasHealthCheck }
     const seen = await controller.observe!().catch(() => unknown)
     this.#hasPorts = seen.ports !== null
     const ports = [
       ...new Set([...before.ports, ...(seen.ports ?? []).filter((port) => isReportedPort(port, required))]),
     ]
-    const listeningSinceMs = before.listeningSinceMs || (ports.length > 0 ? Math.floor(clock.now()) : 0)
+    const listeningSinceMs = before.listeningSinceMs || (ports.length > 0 ? nodeTimeOf(clock.now()) : 0)
     const requests = startupRequests(task)
     const isWaiting = before.wait !== StartupWait.STARTUP_DONE
     // A first 404 may be a starting page too. The task's successor is awaited only if a page has followed it.
@@ -127,15 +126,22 @@ export class StartupWatch {
       rootStatus,
       passesCheck: isPageStatus(checkStatus),
       runningMs,
-      listeningMs: clock.now() - listeningSinceMs,
+      listeningMs: ageOfNodeTime(listeningSinceMs, clock.now()),
       requestingMs: this.#requestingMs(),
     }
     const wait = isWaiting ? startupWait(facts, task.startupProbe) : before.wait
     const isDone = wait === StartupWait.STARTUP_DONE
     // After a slow start, an error gets its own time to end.
     if (isWaiting && isDone && rootStatus !== 404) this.#requestingSinceMs = null
+    const ofDomains = domainPorts(task.serviceAnnotations, task.spec)
+    // A service without a domain may move one of several ports to loopback on purpose.
+    const expected = ofDomains.length > 0 ? ofDomains : ports.length === 0 ? (task.startupProbe?.ports ?? []) : []
+    const loopbackSockets = expected.flatMap(
+      (port) => (!ports.includes(port) && seen.loopbackSockets?.find((socket) => socket.endsWith(`:${port}`))) || [],
+    )
     return {
       wait,
+      loopbackSockets,
       isOverdue: !isDone && runningMs >= PORT_TIMEOUT_MS,
       hasHealthCheck: seen.hasHealthCheck,
       lacksFirstPort: seen.ports !== null && missingFirstPort(ports, task.startupProbe) !== '',
@@ -144,7 +150,9 @@ export class StartupWatch {
       rootStatus,
       checkStatus,
       answeringSinceMs:
-        isWaiting && isDone && before.rootStatus !== null ? Math.floor(clock.now()) : before.answeringSinceMs,
+        isWaiting && isDone && before.rootStatus !== null ? nodeTimeOf(clock.now()) : before.answeringSinceMs,
+      listeningSince: null,
+      answeringSince: null,
     }
   }
 
