@@ -29,6 +29,9 @@ import { tasksNamed } from './task-exits.js'
 /** How long the gateways may take to report, and the running release to answer all pages of a route, in ms. The update waits meanwhile. */
 const GATEWAYS_WAIT_MS = 3000
 const PAGES_WAIT_MS = 10_000
+/** How long the requests are repeated while a node does not answer, and the pause between them, in ms. */
+const NODES_WAIT_MS = 20_000
+const RETRY_MS = 1000
 /** A page that takes longer is slow, in ms. It may time out with empty caches. */
 const SLOW_MS = 3000
 
@@ -47,23 +50,32 @@ export function readyTask(view: ReadView, name: string): Task | undefined {
 
 /** Stores what the running release answers, unless the deployment has that already. Call it before any service is changed. */
 export async function recordPages(modules: CheckModules, deployment: Deployment, signal: AbortSignal): Promise<void> {
-  const { store } = modules
+  const { store, clock } = modules
   if (deployment.verification?.isRecorded !== false) return
   const specs = specsWith(store.view(), deployment.stack, stepsOf(store.view(), deployment), 'spec')
-  const { reports } = await visitedPaths(modules, signal, GATEWAYS_WAIT_MS)
-  const found = await Promise.all(
-    specs.flatMap((spec) =>
-      routesOf(spec).map((route) => recordRoute(modules, { stack: deployment.stack, spec, route, reports, signal })),
-    ),
-  )
-  signal.throwIfAborted()
+  const routes = specs.flatMap((spec) => routesOf(spec).map((route) => ({ stack: deployment.stack, spec, route })))
+  const deadlineMs = clock.monotonic() + NODES_WAIT_MS
+  const record = async (): Promise<Recording[]> => {
+    const { reports, silent } = await visitedPaths(modules, signal, GATEWAYS_WAIT_MS)
+    const found = await Promise.all(routes.map((route) => recordRoute(modules, { ...route, reports, signal })))
+    signal.throwIfAborted()
+    // The visitors of one gateway use the same pages as those of another.
+    return silent.length > 0 && reports.length === 0 ? found.map((one) => ({ ...one, gap: 'node' })) : found
+  }
+  let found = await record()
+  // Nodes reconnect after a change of leader.
+  while (found.some(({ gap }) => gap === 'node') && clock.monotonic() < deadlineMs) {
+    await clock.sleep(RETRY_MS, signal)
+    found = await record()
+  }
   await store.update((tx) => {
     const stored = tx.get('deployment', deployment.id)
     if (stored?.verification?.isRecorded !== false) return
-    const routes = found.flatMap((route) => route ?? [])
+    const recorded = found.flatMap((one) => one.recorded ?? [])
+    const incompleteRoutes = routes.flatMap(({ route }, i) => (found[i]!.gap ? keyOf(route) : []))
     // The unverified tasks of a deploy that this one has superseded may be all that runs.
-    const inherited = stored.verification.routes.filter(({ route }) => !routes.some((other) => other.route === route))
-    const verification = { ...stored.verification, isRecorded: true, routes: [...routes, ...inherited] }
+    const inherited = stored.verification.routes.filter(({ route }) => !recorded.some((other) => other.route === route))
+    const verification = { ...stored.verification, isRecorded: true, routes: [...recorded, ...inherited], incompleteRoutes }
     tx.update('deployment', { ...stored, verification })
   })
 }
@@ -77,8 +89,15 @@ interface RouteInput {
   readonly signal: AbortSignal
 }
 
-/** Requests each page of a route once, and returns those that answer; null if none does. */
-async function recordRoute(modules: CheckModules, input: RouteInput): Promise<VerifiedRoute | null> {
+interface Recording {
+  /** The pages that answer. It is absent if none does. */
+  readonly recorded?: VerifiedRoute
+  /** Set if nothing is known about some pages: a node has not answered, or the time is over. */
+  readonly gap?: 'node' | 'time' | undefined
+}
+
+/** Requests each page of a route once. */
+async function recordRoute(modules: CheckModules, input: RouteInput): Promise<Recording> {
   const { store, clock } = modules
   const { stack, spec, route, reports } = input
   const view = store.view()
@@ -87,7 +106,7 @@ async function recordRoute(modules: CheckModules, input: RouteInput): Promise<Ve
   )
   const service = nameOf(present?.service.spec ?? spec)
   const task = readyTask(view, service)
-  if (!task) return null
+  if (!task) return tasksNamed(view, service).some(isReady) ? { gap: 'node' } : {}
   const host = visitedHost(route, reports) ?? route.check.Host
   const candidates = productionPages(route, hasAccessRules(spec) ? [] : reports, host)
   const check = { ...(present ?? route).check, Host: host, AsVisitor: true }
@@ -114,7 +133,9 @@ async function recordRoute(modules: CheckModules, input: RouteInput): Promise<Ve
     }
   }
   await Promise.all(Array.from({ length: PARALLELISM }, work))
-  if (answered.size === 0) return null
+  const hasAll = responses.size === candidates.length
+  const gap = hasAll ? undefined : timeout.signal.aborted && responses.size > 0 ? 'time' : 'node'
+  if (answered.size === 0) return gap === 'node' ? { gap } : {}
 
   // The running release need not have the path of a new check.
   const isNewCheck = (page: Page): boolean => isCheck(page) && present?.check.Path !== page.path
@@ -125,12 +146,13 @@ async function recordRoute(modules: CheckModules, input: RouteInput): Promise<Ve
       ? null
       : // After the timeout, the assets are not compared.
         await missingAssets(modules, shown, { responses, attempts: 1, signal }).catch(() => null)
-  return VerifiedRoute.create({
+  const recorded = VerifiedRoute.create({
     route: keyOf(route),
     host,
     pages: pages.map(({ isSlow = false, ...page }) => ({ ...page, isSlow })),
     hasAssets: missing?.length === 0,
   })
+  return { recorded, gap }
 }
 
 /** Whether not every visitor may request the service's pages. Those may then have effects, as in an administration. */

@@ -49,6 +49,7 @@ import {
   hasStartedOnCopy,
   lateStartError,
   startingTasks,
+  withPagesWarning,
   withStartupWarning,
 } from './starting-tasks.js'
 import { deployStepsOf, hasFailed, isApplied, isWaiting, nameOf, serviceNamed } from './steps.js'
@@ -284,7 +285,7 @@ function checked(
     return service && next.state === StepState.STEP_CONVERGED
       ? withRequestWarnings(
           input,
-          withStartupWarning(input.view, withUnverifiedWarning(input.view, next, service), service),
+          withStartupWarning(input.view, withUnverifiedWarning(input.view, withPagesWarning(input.deployment, next, service), service), service),
           service,
         )
       : next

@@ -1,4 +1,6 @@
 // What the tasks of a project that are starting up mean for its deployment (docs/reference/projects.md, "Slow starts"). Pure.
+import { listOf } from '../../../common/list-of.js'
+import { storedDomainLabels } from '../../gateway/labels.js'
 import {
   type Deployment,
   DeploymentState,
@@ -161,5 +163,15 @@ export function withStartupWarning(view: ReadView, step: DeploymentStep, service
     )
   if (step.action === StepAction.STEP_KEEP || statuses.length === 0 || !statuses.every(isStartingStatus)) return step
   const warning = `${step.name} runs, but ${rootText(statuses[0]!)}: see \`shoal service logs ${step.name}\``
+  return { ...step, message: [step.message, warning].filter(Boolean).join('; ') }
+}
+
+/** Returns a converged step, with a warning if pages of its service's routes are not verified. */
+export function withPagesWarning({ verification }: Deployment, step: DeploymentStep, service: Service): DeploymentStep {
+  const labels = storedDomainLabels(service.spec!)
+  const own = labels && 'routes' in labels ? labels.routes.map(({ name, path }) => name + path) : []
+  const routes = own.filter((route) => verification?.incompleteRoutes.includes(route))
+  if (routes.length === 0) return step
+  const warning = `not all pages of ${listOf(routes)} were verified, since a gateway or the running release has not answered in time`
   return { ...step, message: [step.message, warning].filter(Boolean).join('; ') }
 }

@@ -8,26 +8,30 @@ import type { ReadView, Store } from '../../store/index.js'
 import { writeEach } from '../stacks/steps.js'
 import { isOutdated, isReadyOnNode } from './progress.js'
 
-/** Marks those tasks as passed once they are ready. One with a starting page is better than none. */
+const { VERIFICATION_PASSED, VERIFICATION_FAILED } = VerificationState
+
+/** Marks those tasks as passed once they are ready, unless one of their pages has failed and another task serves. */
 export function releaseLeftoverTasks(store: Store): Promise<void> {
   const view = store.view()
   const due = view
     .list('service')
     .filter(({ spec }) => view.get('projectRecord', stackOf(spec)))
-    .flatMap(({ id }) => view.tasksOfService(id).filter((task) => isDue(view, task)))
+    .flatMap(({ id }) => view.tasksOfService(id).filter((task) => dueState(view, task) !== null))
   return writeEach(store, due, (tx, { id }) => {
     const task = tx.get('task', id)
-    if (!task || !isDue(tx, task)) return
-    const verification = { ...task.verification!, state: VerificationState.VERIFICATION_PASSED, message: '' }
-    tx.update('task', { ...task, verification })
+    const state = task && dueState(tx, task)
+    if (task && state !== null) tx.update('task', { ...task, verification: { ...task.verification!, state } })
   })
 }
 
-function isDue(view: ReadView, task: Task): boolean {
+/** Returns the state that a task has to get; null if it stays as it is. */
+function dueState(view: ReadView, task: Task): VerificationState | null {
   const service = isUnverified(task) && isRunning(task) ? view.get('service', task.serviceId) : null
-  if (!service || verifyingDeployment(view, service)) return false
-  const isOnly = !view.tasksOfService(service.id).some(isReady)
-  if (isReadyOnNode(task) && !task.status!.startup?.loopbackSockets.length)
-    return isOnly || !isOutdated(view, service, task)
-  return isOnly && awaitsResponse(task)
+  if (!service || verifyingDeployment(view, service)) return null
+  const isUsable = isReadyOnNode(task) && !task.status!.startup?.loopbackSockets.length
+  // A starting page, or a release with a broken page, is better than no task.
+  if (!view.tasksOfService(service.id).some(isReady)) return isUsable || awaitsResponse(task) ? VERIFICATION_PASSED : null
+  const { state, hasFailedPage } = task.verification!
+  if (hasFailedPage) return state === VERIFICATION_FAILED ? null : VERIFICATION_FAILED
+  return isUsable && !isOutdated(view, service, task) ? VERIFICATION_PASSED : null
 }

@@ -223,7 +223,9 @@ export class Verifier {
         !isEssentialOnly && unreplacedSteps(this.#view, this.#deployment).every(({ name }) => name === entry.name),
       onRetry: async (failing) => {
         const [other] = awaited()
-        if (present()) await this.#updateTask(task.id, { message: other ? `it waits for ${other}` : waitText(failing) })
+        const hasFailedPage = !isStart(failing, routes)
+        const message = other ? `it waits for ${other}` : hasFailedPage ? errorText(failing) : startText(failing[0]!)
+        if (present()) await this.#updateTask(task.id, { message, hasFailedPage })
       },
       signal: AbortSignal.any([this.#signal, ended.signal]),
     }).catch((error: unknown) => {
@@ -311,7 +313,7 @@ export class Verifier {
       hasContainer(task)
     const ofTask = isWanted
       ? { state: VERIFICATION_PASSED, message: '' }
-      : { state: VERIFICATION_FAILED, message: error.split('\n')[0]! }
+      : { state: VERIFICATION_FAILED, message: error.split('\n')[0]!, hasFailedPage: !isStarting }
     const change = { isFinished: true, failedService: service, error, failures: [...failures], keepsRelease }
     return this.#update(task?.id ?? null, ofTask, this.#deployment.verification!.error ? {} : change)
   }
@@ -351,7 +353,13 @@ function withEssentialPages(requests: RecordedRequests): RecordedRequests[] {
   return pages.length > 0 ? [{ ...requests, pages }] : []
 }
 
-const waitText = (failures: readonly ProbeFailure[]): string => failureTexts(failures)[0]!.text
+const errorText = (failures: readonly ProbeFailure[]): string => failureTexts(failures)[0]!.text
+
+const startText = ({ route, message }: ProbeFailure): string => `${route} does not answer yet (${message})`
+
+/** Whether the failures are those of an application that is still starting. */
+const isStart = ([first]: readonly ProbeFailure[], routes: readonly RecordedRequests[]): boolean =>
+  isStartingFailure(first!) && routes.some(({ route, pages }) => route === first!.route && pages[0]!.path === first!.path)
 
 /** Describes the result of `judgeRoutes`. `limitMs` is the time for a start. */
 function describe(
@@ -361,12 +369,10 @@ function describe(
 ): Failure {
   if (!failures) return { service, error: 'a node could not be asked for its pages' }
   const first = failures[0]!
-  const isStarting =
-    isStartingFailure(first) &&
-    routes.some(({ route, pages }) => route === first.route && pages[0]!.path === first.path)
+  const isStarting = isStart(failures, routes)
   const hasLimit = isStarting && !first.message.includes(LOOPBACK_TEXT)
   const lines = [
-    waitText(failures) + (hasLimit ? ` ${limitText(limitMs)}` : ''),
+    errorText(failures) + (hasLimit ? ` ${limitText(limitMs)}` : ''),
     ...(first.status === 503 ? ['If that is a maintenance page, deploy it with --no-rollback'] : []),
     ...remedyLines(failures),
   ]

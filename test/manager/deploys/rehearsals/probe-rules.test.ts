@@ -142,12 +142,12 @@ function responseWith(Status: number, Failure = Status > 0 && Status < 400 ? '' 
   return { Status, Failure, IsClosed: false }
 }
 
-const visited = (...paths: string[]) => paths.map((Path, i) => ({ Path, Requests: 100 - i }))
+const opened = (...paths: string[]) => paths.map((Path, i) => ({ Path, Requests: 100 - i }))
 const ROUTE = { name: 'a.test', path: '', check: { Path: '' } }
 
 test('production gets its check, its root and the ten pages that browsers have opened most', (t) => {
   const pages = Array.from({ length: 12 }, (_, i) => `/${i}`)
-  const report = { Route: 'a.test', Paths: visited('/cron'), ApiPaths: visited('/hook'), Pages: visited('/', ...pages) }
+  const report = { Route: 'a.test', Paths: opened('/cron'), ApiPaths: opened('/hook'), Pages: opened('/', ...pages) }
   t.deepEqual(
     productionPages({ ...ROUTE, check: { Path: '/up' } }, [report], 'a.test').map(({ path }) => path),
     ['/up', '/', ...pages.slice(0, 10)],
@@ -156,14 +156,14 @@ test('production gets its check, its root and the ten pages that browsers have o
 
 test('a wildcard is requested at the name that visitors use most, with the pages of that name', (t) => {
   const route = { ...ROUTE, name: '*.a.test' }
-  const report = (Host: string, ...paths: string[]) => ({ Route: '*.a.test', Paths: [], ApiPaths: [], Host, Pages: visited(...paths) })
+  const report = (Host: string, ...paths: string[]) => ({ Route: '*.a.test', Paths: [], ApiPaths: [], Host, Pages: opened(...paths) })
   const reports = [report('x.a.test', '/x'), report('y.a.test', '/y', '/z')]
   const host = visitedHost(route, reports)!
   t.deepEqual([host, ...productionPages(route, reports, host).map(({ path }) => path)], ['y.a.test', '/', '/y', '/z'])
 })
 
 test('400, 403 and endless redirects count as 404 does, and 401 and 429 fail no page', (t) => {
-  const report = { Route: 'a.test', Paths: [], ApiPaths: [], Pages: visited('/a', '/b', '/c') }
+  const report = { Route: 'a.test', Paths: [], ApiPaths: [], Pages: opened('/a', '/b', '/c') }
   const pages = productionPages(ROUTE, [report], 'a.test')
   const failed = (response: ReturnType<typeof responseWith>, ...paths: string[]): number =>
     countedFailures(
@@ -179,7 +179,7 @@ test('400, 403 and endless redirects count as 404 does, and 401 and 429 fail no 
 })
 
 test('in production, only the first page can say that the application is starting', (t) => {
-  const pages = productionPages(ROUTE, [{ Route: 'a.test', Paths: [], ApiPaths: [], Pages: visited('/a') }], 'a.test')
+  const pages = productionPages(ROUTE, [{ Route: 'a.test', Paths: [], ApiPaths: [], Pages: opened('/a') }], 'a.test')
   const limits = { startingWaitMs: 45_000, errorWaitMs: 3000, failsOnLoopback: true }
   const limitMs = (index: number, status: number, IsOnLoopback = false): number =>
     productionLimitMs(pages, ProbeFailure.create({ ...pages[index], status }), { ...responseWith(status), IsOnLoopback }, limits)

@@ -343,11 +343,9 @@ test.serial('a planned restart holds requests for as long as the last start sugg
     shop.release(services)
     t.notRegex(await shop.succeed('deploy --rehearse'), /requests are held for only/)
     await shop.succeed('stack rollback --with-data --force shop')
-    t.is(limitsMs[0], 60_000)
-    t.deepEqual(
-      limitsMs.slice(1).map((ms) => ms > 100_000 && ms < 150_000),
-      [true, true],
-    )
+    t.is(limitsMs[0], 135_000, 'a start of 45 s, errors for 30 s, and a minute for the rollback')
+    t.is(limitsMs[1], 300_000, 'three times the start on the copy, and the undo')
+    t.true(limitsMs[2]! > 100_000 && limitsMs[2]! < 150_000)
     await sim.clock.sleep(1000)
     t.is(sim.view().get('domain', DOMAIN)!.routes[0]!.holdLimitMs, 0)
   }),

@@ -199,3 +199,30 @@ test.serial('code in a writable path is judged too, and its files are rolled bac
     t.deepEqual([(await shop.release('2')).status, shop.serving()], [0, '2'])
   }),
 )
+
+test.serial('a cancel lets no task serve whose page has failed', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const shop = await new Shop(sim).create(CODE)
+    shop.write({ 'app/code': 'cart' })
+    const deploy = shop.start('deploy')
+    const hasFailed = (): boolean => sim.view().list('task').some((task) => task.verification?.hasFailedPage)
+    await sim.until('the cart has failed', hasFailed, 60_000)
+    await shop.succeed('stack cancel shop')
+    await deploy.ended
+    await sim.clock.sleep(60_000)
+    t.is(shop.serving(), '1')
+    t.deepEqual([(await shop.release('2')).status, shop.served], [0, ['1', '2']])
+  }),
+)
+
+test.serial('a deploy warns if the running release is too slow to answer all pages', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const shop = await new Shop(sim).create(CODE)
+    const Pages = ['/a', '/b', '/c'].map((Path) => ({ Path, Requests: 5 }))
+    sim.state(Gateways).visitedPaths.push({ Route: 'shop.internal', Paths: [], ApiPaths: [], Pages })
+    Object.assign(sim.containers('shop_web')[0]!.behaviour, { responseMs: 8000 })
+    const { status, output } = await shop.release('2')
+    t.is(status, 0, output)
+    t.regex(output, /not all pages of shop.internal were verified/)
+  }),
+)
