@@ -6,6 +6,7 @@ import type { Manager } from '../../../src/manager/index.js'
 import type { ActiveProblem } from '../../../src/manager/problems/contract.js'
 import { type Commit, createStore, type ReadView, type ReplicatedStore } from '../../../src/manager/store/index.js'
 import { NodeStateStore } from '../../../src/node/index.js'
+import type { Executor } from '../../../src/worker/index.js'
 import { pick } from '../../integration/operations/generator.js'
 import { Observations } from '../../integration/operations/observations.js'
 import { VirtualTime } from '../virtual-time.js'
@@ -14,6 +15,7 @@ import { AcmeServer } from './model/acme.js'
 import type { StoredBackup } from './model/backup-node.js'
 import { firstIdentity } from './model/certificates.js'
 import type { Behaviour, Container } from './model/container.js'
+import type { Daemon } from './model/daemon.js'
 import { Registry } from './model/engine/registry.js'
 import { FileSystem } from './model/file-system.js'
 import { Grpc } from './model/grpc.js'
@@ -40,6 +42,8 @@ export interface SimulationOptions {
   readonly cluster?: Partial<ClusterSpec>
   /** Whether the leader can act on a rebooted node's first report, which lacks the restore points, as it can with real disks. */
   readonly readsPointsLate?: boolean
+  /** Adds to the executor of each daemon, as `withGateway` does. */
+  readonly wrapExecutor?: (executor: Executor, daemon: Daemon) => Executor
   /** Gets the steps, the changes of the store and the daemons' logs. */
   readonly trace?: ((line: string) => void) | undefined
 }

@@ -40,6 +40,8 @@ export interface Behaviour {
   readonly pages?: Readonly<Record<string, number | null>>
   /** How long each response takes, in ms. */
   readonly responseMs?: number
+  /** Answers requests in place of `pages`. It resolves with the status, or with null if the connection is closed. */
+  readonly serve?: (path: string, signal: AbortSignal) => Promise<number | null>
   /** The HTML of pages, and the targets of redirects, by path. */
   readonly html?: Readonly<Record<string, string>>
   readonly redirects?: Readonly<Record<string, string>>
@@ -168,6 +170,7 @@ export class Container {
   /** Returns the status of a request, or null if the port is closed. The path "" only connects. */
   async respond(path: string, process: Daemon['process'], signal: AbortSignal): Promise<number | null> {
     if (!this.isRunning || this.listeningPorts?.length === 0) return null
+    if (this.behaviour.serve && path !== '') return this.behaviour.serve(path, signal)
     const { pages, redirects, responseMs, checkStatus = 200 } = this.behaviour
     if (pages?.[path] === null) await process.sleep(3_600_000, signal)
     if (responseMs && path !== '') await process.sleep(responseMs, signal)

@@ -124,8 +124,9 @@ export class Daemon {
       },
     )
     const backups = new BackupNode(this)
+    const own = createExecutor(this)
     const executor = withFailover(
-      withVolumes(withMaintenance(createExecutor(this), this.#maintenance), this.volumes),
+      withVolumes(withMaintenance(sim.options.wrapExecutor?.(own, this) ?? own, this.#maintenance), this.volumes),
       this.failover,
     )
     this.node = new ClusterNode(
