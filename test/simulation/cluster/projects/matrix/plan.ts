@@ -1,0 +1,63 @@
+// The choices of a run of the release matrix. They depend only on the seed, so they stay when the product changes.
+import { intBetween, seededRng } from '../../../../../src/common/index.js'
+import { pick, shuffled } from '../../../../integration/operations/generator.js'
+
+/** One replica; two; a writable volume; the same with a size; and an unchanged nginx that has the domain. */
+export const LAYOUTS = ['one', 'two', 'uploads', 'sized', 'proxy'] as const
+export type Layout = (typeof LAYOUTS)[number]
+
+/** A release that needs 20 s to start is good, and so is one that answers /about with 404 on purpose. */
+export const GOOD_KINDS = ['good', 'slow-good', 'page-removed'] as const
+/** `post-500` comes first, so that no earlier outage is in the error rate that it is compared with. */
+const BAD_KINDS = ['post-500', 'exits', 'loopback', 'silent', 'all-500', 'page-500', 'page-hangs'] as const
+export const KINDS = [...GOOD_KINDS, ...BAD_KINDS] as const
+export type Kind = (typeof KINDS)[number]
+
+export const isGood = (kind: Kind): boolean => GOOD_KINDS.some((good) => good === kind)
+
+export interface LeaderChange {
+  /** The leader transfers the leadership, or its daemon is killed and restarts. */
+  readonly cause: 'transfer' | 'crash'
+  /** The time from the start of the deployment. */
+  readonly afterMs: number
+}
+
+export interface Release {
+  readonly kind: Kind
+  readonly leaderChange?: LeaderChange
+}
+
+export interface Plan {
+  readonly seed: number
+  readonly hosts: readonly string[]
+  readonly layout: Layout
+  /** How long all hosts are off before the first deploy. Cluster time is then behind by as much. */
+  readonly downtimeMs: number
+  readonly releases: readonly Release[]
+}
+
+const RELEASES = 3
+
+export function drawPlan(seed: number, layouts: readonly Layout[] = LAYOUTS, kinds: readonly Kind[] = KINDS): Plan {
+  const rng = seededRng(seed)
+  const layout = pick(rng, layouts)
+  const hosts = pick(rng, [['m1'], ['m1', 'w1'], ['m1', 'm2', 'm3']])
+  const causes = hosts.includes('m2') ? (['transfer', 'crash'] as const) : (['crash'] as const)
+  const releases = shuffled(rng, kinds)
+    .slice(0, RELEASES)
+    .toSorted((a, b) => Number(b === 'post-500') - Number(a === 'post-500'))
+    .map((kind): Release => {
+      const afterMs = intBetween(rng, 0, pick(rng, [8000, 50_000]))
+      return rng.random() < 0.5 ? { kind } : { kind, leaderChange: { cause: pick(rng, causes), afterMs } }
+    })
+  return { seed, hosts, layout, downtimeMs: pick(rng, [0, 0, 13 * 60_000]), releases }
+}
+
+/** Returns the plan that deploys these kinds in a layout, on one host and without faults. */
+export const plainPlan = (layout: Layout, kinds: readonly Kind[] = KINDS): Plan => ({
+  seed: 1,
+  hosts: ['m1'],
+  layout,
+  downtimeMs: 0,
+  releases: kinds.map((kind) => ({ kind })),
+})

@@ -1,0 +1,33 @@
+import { withDataPath } from '../../model/data-path.js'
+import { execute } from '../../run.js'
+import type { Plan } from './plan.js'
+import { violationsOf } from './rules.js'
+import { Site } from './site.js'
+
+/**
+ * Deploys the releases of a plan, each over a good one. Returns the first violation as "CHECK: MESSAGE", or "".
+ * The output of the deploy follows on further lines.
+ */
+export async function runPlan(plan: Plan, trace?: (line: string) => void): Promise<string> {
+  const { seed, hosts, layout, downtimeMs, releases } = plan
+  let violation = ''
+  const { violations } = await execute({ seed, hosts, trace, wrapExecutor: withDataPath }, async (sim) => {
+    if (downtimeMs > 0) {
+      await Promise.all(sim.hosts.map((host) => host.powerOff(downtimeMs)))
+      await sim.until('the cluster is up', () => sim.leader() && sim.hosts.every((host) => host.isConnected))
+    }
+    const site = new Site(sim, layout)
+    await site.create()
+    for (const release of releases) {
+      const found = [...violationsOf(await site.measure(release))]
+      if (found.length > 0) {
+        violation = `${found.join('; ')} (${layout}, ${release.kind})\n${site.output}`
+        return
+      }
+      // Visitors miss a page that was removed, and the deploy that follows a take-back is not watched.
+      const needsGoodRelease = release.kind === 'page-removed' || release.kind === 'post-500'
+      if (needsGoodRelease && release !== releases.at(-1)) await site.deployGoodRelease()
+    }
+  })
+  return violations[0] ? `${violations[0].check}: ${violations[0].message}` : violation
+}
