@@ -51,8 +51,11 @@ export class Visitors {
   }
 
   async #send(request: HttpRequest): Promise<HttpResponse> {
-    const proxies = [...this.sim.state(DataPath).proxies.values()].filter(({ isRunning }) => isRunning)
-    const proxy = proxies[this.#turn % proxies.length]
+    const running = [...this.sim.state(DataPath).proxies].filter(([, proxy]) => proxy.isRunning)
+    // A gateway without its daemon keeps its last routes, so it fails requests during any update.
+    const connected = running.filter(([host]) => host.isConnected)
+    const gateways = connected.length > 0 ? connected : running
+    const [, proxy] = gateways[this.#turn % gateways.length] ?? []
     if (!proxy) return { status: 0 }
     const timeout = Promise.withResolvers<HttpResponse>()
     using _timer = this.sim.clock.after(TIMEOUT_MS, () => timeout.resolve({ status: 0 }))
