@@ -27,8 +27,6 @@ import { START_MS } from './process.js'
 /** `retries` of the configuration, and the pause before a retry on the same server, in ms. */
 const RETRIES = 3
 const RETRY_MS = 1000
-/** How often a path has to be answered before the gateway reports it. */
-const PATH_REQUESTS_MIN = 3
 
 /** The statistics of a backend or a server slot. */
 class Row implements StatsRow, ClientResponses {
@@ -60,9 +58,10 @@ export class SimulatedHaproxy implements GatewayProxy {
   #turn = 0
   /** By BACKEND and BACKEND/SERVER. */
   readonly #rows = new Map<string, Row>()
-  /** The number of held requests by BACKEND/EXPIRY, and of successful GET requests by domain and path. */
+  /** The number of held requests, by BACKEND/EXPIRY. */
   readonly #held = new Map<string, number>()
-  readonly #paths = new Map<string, number>()
+  /** The table `paths`, by domain and path: the successful GET requests, and those of them that a browser has sent. */
+  readonly #paths = new Map<string, { gpc0: number; gpt0: number }>()
   readonly #meter = new ResponseMeter()
 
   constructor(private readonly host: Host) {
@@ -123,8 +122,8 @@ export class SimulatedHaproxy implements GatewayProxy {
   }
 
   async visitedPaths(): Promise<RoutePaths[]> {
-    const lines = [...this.#paths].flatMap(([key, count]) =>
-      count >= PATH_REQUESTS_MIN ? `0x0: key=${key} use=0 exp=0 gpc0=${count} gpc1=0\n` : [],
+    const lines = [...this.#paths].map(
+      ([key, { gpc0, gpt0 }]) => `0x0: key=${key} use=0 exp=0 gpt0=${gpt0} gpc0=${gpc0} gpc1=0\n`,
     )
     return parsePaths({ pages: lines.join(''), api: '' }, this.#state?.backends ?? [])
   }
@@ -145,8 +144,10 @@ export class SimulatedHaproxy implements GatewayProxy {
   async request(domain: string, request: HttpRequest): Promise<HttpResponse> {
     await this.#hold(domain)
     const response = await this.#forward(domain, request)
-    const key = domain + request.path
-    if (request.method === 'GET' && response.status < 400) this.#paths.set(key, (this.#paths.get(key) ?? 0) + 1)
+    if (request.method !== 'GET' || response.status >= 400) return response
+    const counts = this.#paths.getOrInsert(domain + request.path, { gpc0: 0, gpt0: 0 })
+    counts.gpc0++
+    if (request.client === 'browser' && response.status === 200) counts.gpt0++
     return response
   }
 
