@@ -66,6 +66,7 @@ export function createApiOf(daemon: Daemon): Promise<Api> {
       return status ? { status, ...(check.ReadsPage && { page: container!.pageOf(check) }) } : null
     },
     containerPorts: async ({ id }) => host.containers.get(id)?.listeningPorts ?? [],
+    containerLoopbackSockets: async ({ id }) => host.containers.get(id)?.loopbackSockets ?? [],
     saveRedis: async ({ id }) => (host.containers.get(id)?.behaviour.onSave?.() ? [] : ['redis-cli cannot log in']),
     visitedPaths: async () => sim.state(Gateways).visitedPaths,
   }

@@ -29,6 +29,8 @@ export interface Behaviour {
    * health check.
    */
   readonly listenMs?: number
+  /** Whether it opens that port only on loopback. */
+  readonly isOnLoopback?: boolean
   /** By default, a container has a health check unless it has `listenMs`. */
   readonly hasHealthCheck?: boolean
   readonly exitCode?: number
@@ -155,7 +157,11 @@ export class Container {
   /** The ports on which the container listens, or null if its ports are not judged. */
   get listeningPorts(): number[] | null {
     if (this.behaviour.listenMs === undefined) return null
-    return this.host.sim.time.now >= this.listensFromMs ? [80] : []
+    return this.host.sim.time.now >= this.listensFromMs && !this.behaviour.isOnLoopback ? [80] : []
+  }
+
+  get loopbackSockets(): string[] {
+    return this.host.sim.time.now >= this.listensFromMs && this.behaviour.isOnLoopback ? ['127.0.0.1:80'] : []
   }
 
   get isFenced(): boolean {

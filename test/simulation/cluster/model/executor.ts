@@ -163,9 +163,9 @@ function controller(daemon: Daemon, task: Task, dependencies: Dependencies): Tas
     },
     listeningPorts: async () => containers.get(task.id)?.listeningPorts ?? null,
     async observe() {
-      const { listeningPorts: ports, behaviour } = requireContainer()
+      const { listeningPorts: ports, loopbackSockets, behaviour } = requireContainer()
       const hasPassed = behaviour.failure !== 'health check'
-      return { ports, hasHealthCheck: hasPassed && (behaviour.hasHealthCheck ?? ports === null) }
+      return { ports, loopbackSockets, hasHealthCheck: hasPassed && (behaviour.hasHealthCheck ?? ports === null) }
     },
     request: ({ Path }, signal) => requireContainer().respond(Path, process, signal),
     async status() {
