@@ -2,6 +2,7 @@
 import type { NetworkEndpoint, NetworkUpdate, Task } from '#proto'
 import { DRAIN_DEFAULT_MS, DRAIN_POLL_MS } from '../../../../src/worker/gateway/options.js'
 import { GatewaySupervisor } from '../../../../src/worker/gateway/supervisor.js'
+import { gatewayAddressOf } from '../../../../src/worker/gateway/task-sockets.js'
 import { TrafficMeter } from '../../../../src/worker/gateway/traffic.js'
 import type { Executor } from '../../../../src/worker/index.js'
 import type { Simulation } from '../simulation.js'
@@ -64,6 +65,11 @@ export function withDataPath(executor: Executor, daemon: Daemon): Executor {
     },
     controller: (task, dependencies) => ({
       ...executor.controller(task, dependencies),
+      // Gateways go by the ports only of a task that has a domain and no health check.
+      async listeningPorts() {
+        const container = host.containers.get(task.id)
+        return container && gatewayAddressOf(task) && !container.behaviour.hasHealthCheck ? container.listeningPorts : null
+      },
       drain: (signal) => drain(daemon, task, signal),
     }),
     applyGatewayUpdate: (update, report) => gateway.handleUpdate(update, report),

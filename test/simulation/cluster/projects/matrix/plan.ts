@@ -6,6 +6,10 @@ import { pick, shuffled } from '../../../../integration/operations/generator.js'
 export const LAYOUTS = ['one', 'two', 'uploads', 'sized', 'proxy'] as const
 export type Layout = (typeof LAYOUTS)[number]
 
+/** What a project may have as well: a health check that passes with any defect, a worker with the same image, and a database. */
+export const EXTRAS = ['health-check', 'worker', 'database'] as const
+export type Extra = (typeof EXTRAS)[number]
+
 /** A release that needs 20 s to start is good, and so is one that answers /about with 404 on purpose. */
 export const GOOD_KINDS = ['good', 'slow-good', 'page-removed'] as const
 /** `post-500` comes first, so that no earlier outage is in the error rate that it is compared with. */
@@ -31,6 +35,7 @@ export interface Plan {
   readonly seed: number
   readonly hosts: readonly string[]
   readonly layout: Layout
+  readonly extras: readonly Extra[]
   /** How long all hosts are off before the first deploy. Cluster time is then behind by as much. */
   readonly downtimeMs: number
   readonly releases: readonly Release[]
@@ -50,7 +55,8 @@ export function drawPlan(seed: number, layouts: readonly Layout[] = LAYOUTS, kin
       const afterMs = intBetween(rng, 0, pick(rng, [8000, 50_000]))
       return rng.random() < 0.5 ? { kind } : { kind, leaderChange: { cause: pick(rng, causes), afterMs } }
     })
-  return { seed, hosts, layout, downtimeMs: pick(rng, [0, 0, 13 * 60_000]), releases }
+  const extras = EXTRAS.filter(() => rng.random() < 0.3)
+  return { seed, hosts, layout, extras, downtimeMs: pick(rng, [0, 0, 13 * 60_000]), releases }
 }
 
 /** Returns the plan that deploys these kinds in a layout, on one host and without faults. */
@@ -58,6 +64,7 @@ export const plainPlan = (layout: Layout, kinds: readonly Kind[] = KINDS): Plan 
   seed: 1,
   hosts: ['m1'],
   layout,
+  extras: [],
   downtimeMs: 0,
   releases: kinds.map((kind) => ({ kind })),
 })

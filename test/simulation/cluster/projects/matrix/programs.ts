@@ -1,4 +1,4 @@
-// The programs of the release matrix: a shop, whose release may have a defect, and an nginx in front of it.
+// The programs of the release matrix: a shop, whose release may have a defect, its worker, a database, and an nginx.
 import { LISTEN_TIMEOUT_MS } from '../../../../../src/worker/gateway/options.js'
 import { gatewayAddressOf } from '../../../../../src/worker/gateway/task-sockets.js'
 import type { Behaviour, Container } from '../../model/container.js'
@@ -9,11 +9,13 @@ import type { Kind } from './plan.js'
 
 export const STACK = 'shop'
 export const NGINX_IMAGE = 'registry.test/nginx:1'
+export const DATABASE_IMAGE = 'registry.test/postgres:18'
 /** The path that only the scheduler requests. It starts work, so Shoal must not request it in production. */
 export const CRON_PATH = '/cron'
 
 const START_MS = 3000
 const SLOW_START_MS = 20_000
+const STOP_MS = 100
 const RESPONSE_MS = 5
 /** The default of nginx's proxy_read_timeout. */
 const NGINX_TIMEOUT_MS = 60_000
@@ -24,13 +26,17 @@ export class Programs {
   cronRequests = 0
 
   constructor(private readonly sim: Simulation) {
-    sim.registry.publish(NGINX_IMAGE, { files: { '/usr/sbin/nginx': '' } })
+    for (const image of [NGINX_IMAGE, DATABASE_IMAGE]) sim.registry.publish(image, { files: { '/name': image } })
     sim.programs.push((container) => {
-      const release = container.files.read('/app/release')
-      const behaviour = release === null ? this.#nginx(container) : this.#shop(container, release)
+      const { task, service, files } = container
+      const release = files.read('/app/release')
+      const behaviour = release ? this.#shop(container, release) : service.endsWith('_db') ? { listenMs: 0 } : this.#nginx(container)
+      const { listenMs = 0, isOnLoopback } = behaviour
+      const hasHealthCheck = Boolean(task.spec?.container?.healthcheck)
       // Without a health check, a node waits for the listener only of a task with a domain.
-      const startMs = gatewayAddressOf(container.task) ? Math.min(behaviour.listenMs!, LISTEN_TIMEOUT_MS) : 0
-      return { ...behaviour, startMs, stopMs: 100 }
+      const listenerMs = gatewayAddressOf(task) ? Math.min(isOnLoopback ? Infinity : listenMs, LISTEN_TIMEOUT_MS) : 0
+      const startMs = hasHealthCheck ? Math.min(listenMs, LISTEN_TIMEOUT_MS) : listenerMs
+      return { ...behaviour, hasHealthCheck, startMs, stopMs: STOP_MS }
     })
   }
 
@@ -39,7 +45,8 @@ export class Programs {
     const { sim } = this
     const [number, kind] = release.split(' ') as [string, Kind]
     if (kind === 'exits') sim.clock.after(START_MS, () => container.end(1))
-    if (kind === 'exits' || kind === 'loopback') return { listenMs: Infinity }
+    if (kind === 'exits' || container.service.endsWith('_worker')) return { listenMs: Infinity }
+    if (kind === 'loopback') return { listenMs: START_MS, isOnLoopback: true }
     const server = sim.state(HttpServers).listen(container, async (request) => {
       if (request.path === CRON_PATH && request.client !== 'program' && container.service.startsWith(`${STACK}_`))
         this.cronRequests++

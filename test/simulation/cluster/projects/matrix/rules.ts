@@ -11,6 +11,7 @@ export interface Cell {
   readonly oldRelease: number
   /** The exit status of `shoal deploy`, or null if it has not ended in time. */
   readonly status: number | null
+  readonly output: string
   /** The requests from the start of the command to `endMs`. */
   readonly visits: readonly Visit[]
   readonly endMs: number
@@ -28,6 +29,15 @@ const PROXY_ERRORS_MS = 10_000
 export const TAKE_BACK_MS = 90_000
 /** The requests of this last part of a cell show which release serves. */
 export const SAMPLE_MS = 3000
+
+/** What the output of a failed deploy has to name. */
+const CAUSES: Partial<Record<Kind, string>> = {
+  exits: 'non-zero exit (1)',
+  loopback: '127.0.0.1:80',
+  'all-500': 'status 500',
+  'page-500': '/cart: status 500',
+  'page-hangs': 'no response',
+}
 
 /** Returns the failed requests. A page that a release has removed is no failure. */
 export const failuresOf = ({ kind, release, visits }: Pick<Cell, 'kind' | 'release' | 'visits'>): Visit[] =>
@@ -64,6 +74,8 @@ export function* violationsOf(cell: Cell): Iterable<string> {
   const isHeld = layout === 'uploads' || layout === 'sized'
   if (!isHeld && waitMs > (isBehindProxy && PROXY_FAILURES_MS[kind] ? proxyLimitMs : WAIT_MS))
     yield `wait: a visitor has waited for ${seconds(waitMs)}`
+
+  if (status && !cell.output.includes(CAUSES[kind] ?? '')) yield `cause: the output does not have "${CAUSES[kind]}"`
 
   if (cell.cronRequests > 0) yield `cron: Shoal has requested the scheduler's path ${cell.cronRequests} times`
 }

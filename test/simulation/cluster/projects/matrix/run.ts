@@ -9,19 +9,20 @@ import { Site } from './site.js'
  * The output of the deploy follows on further lines.
  */
 export async function runPlan(plan: Plan, trace?: (line: string) => void): Promise<string> {
-  const { seed, hosts, layout, downtimeMs, releases } = plan
+  const { seed, hosts, layout, extras, downtimeMs, releases } = plan
   let violation = ''
   const { violations } = await execute({ seed, hosts, trace, wrapExecutor: withDataPath }, async (sim) => {
     if (downtimeMs > 0) {
       await Promise.all(sim.hosts.map((host) => host.powerOff(downtimeMs)))
       await sim.until('the cluster is up', () => sim.leader() && sim.hosts.every((host) => host.isConnected))
     }
-    const site = new Site(sim, layout)
+    const site = new Site(sim, plan)
     await site.create()
     for (const release of releases) {
-      const found = [...violationsOf(await site.measure(release))]
+      const cell = await site.measure(release)
+      const found = [...violationsOf(cell)]
       if (found.length > 0) {
-        violation = `${found.join('; ')} (${layout}, ${release.kind})\n${site.output}`
+        violation = `${found.join('; ')} (${[layout, ...extras, release.kind].join(', ')})\n${cell.output}`
         return
       }
       // Visitors miss a page that was removed, and the deploy that follows a take-back is not watched.

@@ -3,8 +3,8 @@ import { Checkout } from '../../operator/checkout.js'
 import type { CommandResult } from '../../operator/contract.js'
 import { runStep } from '../../run.js'
 import type { Simulation } from '../../simulation.js'
-import { isGood, type Kind, type Layout, type LeaderChange, type Release } from './plan.js'
-import { NGINX_IMAGE, Programs, STACK } from './programs.js'
+import { type Extra, isGood, type Kind, type Layout, type LeaderChange, type Plan, type Release } from './plan.js'
+import { DATABASE_IMAGE, NGINX_IMAGE, Programs, STACK } from './programs.js'
 import { type Cell, failuresOf, SAMPLE_MS, TAKE_BACK_MS } from './rules.js'
 import { DOMAIN, Visitors } from './visitors.js'
 
@@ -23,6 +23,7 @@ const LEADER_CHANGE_MS = 20_000
 
 /** A project in one of the layouts, with its visitors. */
 export class Site {
+  readonly #layout: Layout
   readonly #checkout: Checkout
   readonly #programs: Programs
   #visitors!: Visitors
@@ -30,19 +31,20 @@ export class Site {
   #release = 0
   #goodRelease = 0
   /** What the last `shoal deploy` has printed. */
-  output = ''
+  #output = ''
 
   constructor(
     private readonly sim: Simulation,
-    private readonly layout: Layout,
+    { layout, extras }: Plan,
   ) {
+    this.#layout = layout
     this.#programs = new Programs(sim)
-    this.#checkout = new Checkout(sim, STACK, filesOf(layout))
+    this.#checkout = new Checkout(sim, STACK, filesOf(layout, extras))
   }
 
   async create(): Promise<void> {
     await this.#checkout.succeed('gateway enable')
-    await this.#checkout.succeed(`protect --domain web=${DOMAIN}:80${this.layout === 'sized' ? ' --size 1G' : ''}`)
+    await this.#checkout.succeed(`protect --domain web=${DOMAIN}:80${this.#layout === 'sized' ? ' --size 1G' : ''}`)
     this.#visitors = new Visitors(this.sim)
     await this.deployGoodRelease()
   }
@@ -50,14 +52,14 @@ export class Site {
   /** @throws unless it serves afterwards */
   async deployGoodRelease(): Promise<void> {
     const { status } = await this.#deploy('good', DEPLOY_MS)
-    if (status !== 0) throw new Error(`the deploy of a good release has ended with ${status}\n${this.output}`)
+    if (status !== 0) throw new Error(`the deploy of a good release has ended with ${status}\n${this.#output}`)
     this.#goodRelease = this.#release
     await this.sim.until('a good release serves', () => this.#visitors.isServedBy(this.#release, BETWEEN_MS), 60_000)
   }
 
   /** Deploys a release over a good one, and observes its visitors. */
   async measure({ kind, leaderChange }: Release): Promise<Cell> {
-    const { sim, layout } = this
+    const { sim } = this
     const { time, clock } = sim
     const visitors = this.#visitors
     const oldRelease = this.#goodRelease
@@ -93,11 +95,12 @@ export class Site {
     while (time.now < endMs + LATE_MS && visits.some(({ endedMs }) => !endedMs)) await clock.sleep(100)
     if (isGood(kind)) this.#goodRelease = release
     return {
-      layout,
+      layout: this.#layout,
       kind,
       release,
       oldRelease,
       status: status > 128 ? null : status,
+      output: this.#output,
       visits,
       endMs,
       cronRequests: this.#programs.cronRequests - cronRequests,
@@ -111,8 +114,8 @@ export class Site {
     const command = this.#checkout.start('deploy')
     using _timer = this.sim.clock.after(limitMs, () => command.kill())
     const result = await command.ended
-    this.output = result.stdout + result.stderr
-    this.sim.log(`the deploy has ended with ${result.status}:\n${this.output}`)
+    this.#output = result.stdout + result.stderr
+    this.sim.log(`the deploy has ended with ${result.status}:\n${this.#output}`)
     return result
   }
 
@@ -128,11 +131,13 @@ export class Site {
 }
 
 /** Returns the project's files, without the one that names its release. Its migration never changes. */
-function filesOf(layout: Layout): Record<string, string> {
+function filesOf(layout: Layout, extras: readonly Extra[]): Record<string, string> {
   const hasVolume = layout === 'uploads' || layout === 'sized'
+  const hasDatabase = extras.includes('database')
+  const code = { build: '.', restart: 'unless-stopped', ...(hasDatabase && { depends_on: ['db'] }) }
   const shop = {
-    build: '.',
-    restart: 'unless-stopped',
+    ...code,
+    ...(extras.includes('health-check') && { healthcheck: { test: ['CMD', '/app/server', 'ping'] } }),
     ...(layout === 'two' && { deploy: { replicas: 2 } }),
     ...(hasVolume && { volumes: ['uploads:/uploads'] }),
   }
@@ -142,9 +147,14 @@ function filesOf(layout: Layout): Record<string, string> {
     depends_on: ['app'],
     volumes: ['./nginx.conf:/etc/nginx/nginx.conf:ro'],
   }
-  const services = layout === 'proxy' ? { app: shop, web: nginx } : { web: shop }
+  const services = {
+    ...(layout === 'proxy' ? { app: shop, web: nginx } : { web: shop }),
+    ...(extras.includes('worker') && { worker: { ...code, command: ['/app/server', 'work'] } }),
+    ...(hasDatabase && { db: { image: DATABASE_IMAGE, restart: 'unless-stopped', volumes: ['db:/var/lib/postgresql'] } }),
+  }
+  const volumes = { ...(hasVolume && { uploads: {} }), ...(hasDatabase && { db: {} }) }
   return {
-    'compose.yaml': JSON.stringify({ services, ...(hasVolume && { volumes: { uploads: {} } }) }),
+    'compose.yaml': JSON.stringify({ services, volumes }),
     Dockerfile: 'FROM scratch\nCOPY . /app\nEXPOSE 80\nCMD ["/app/server"]\n',
     'db/migrations/0001_init.sql': 'CREATE TABLE orders (id integer PRIMARY KEY, item text NOT NULL);\n',
     ...(layout === 'proxy' && { 'nginx.conf': 'http { server { location / { proxy_pass http://app; } } }\n' }),
