@@ -26,7 +26,7 @@ const WAIT_MS = 2000
 const PROXY_FAILURES_MS: Partial<Record<Kind, number>> = { silent: 60_000, 'page-hangs': 20_000 }
 const PROXY_ERRORS_MS = 10_000
 /** How long a release that fails only writes may serve, from its first failure. */
-export const TAKE_BACK_MS = 90_000
+export const ROLLBACK_MS = 90_000
 /** The requests of this last part of a cell show which release serves. */
 export const SAMPLE_MS = 3000
 
@@ -62,8 +62,8 @@ export function* violationsOf(cell: Cell): Iterable<string> {
 
   if (first && kind === 'post-500') {
     const lastMs = visits.findLast(({ release }) => release !== expected)!.sentMs - first.sentMs
-    if (lastMs > TAKE_BACK_MS + extraMs)
-      yield `take-back: the release serves ${seconds(lastMs)} after its first failure`
+    if (lastMs > ROLLBACK_MS + extraMs)
+      yield `rollback: the release serves ${seconds(lastMs)} after its first failure`
   } else if (first) {
     const spanMs = failures.at(-1)!.sentMs - first.sentMs
     if (!isBehindProxy || spanMs > proxyLimitMs)

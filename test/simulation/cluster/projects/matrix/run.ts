@@ -25,7 +25,7 @@ export async function runPlan(plan: Plan, trace?: (line: string) => void): Promi
         violation = `${found.join('; ')} (${[layout, ...extras, release.kind].join(', ')})\n${cell.output}`
         return
       }
-      // Visitors miss a page that was removed, and the deploy that follows a take-back is not watched.
+      // Visitors miss a page that was removed, and the deploy that follows an automatic rollback does not get one.
       const needsGoodRelease = release.kind === 'page-removed' || release.kind === 'post-500'
       if (needsGoodRelease && release !== releases.at(-1)) await site.deployGoodRelease()
     }

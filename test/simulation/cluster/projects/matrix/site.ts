@@ -5,7 +5,7 @@ import { runStep } from '../../run.js'
 import type { Simulation } from '../../simulation.js'
 import { type Extra, isGood, type Kind, type Layout, type LeaderChange, type Plan, type Release } from './plan.js'
 import { DATABASE_IMAGE, NGINX_IMAGE, Programs, STACK } from './programs.js'
-import { type Cell, failuresOf, SAMPLE_MS, TAKE_BACK_MS } from './rules.js'
+import { type Cell, failuresOf, SAMPLE_MS, ROLLBACK_MS } from './rules.js'
 import { DOMAIN, Visitors } from './visitors.js'
 
 /** How long a deploy may take, and how long its cell is observed at most. */
@@ -81,7 +81,7 @@ export class Site {
     const deadlineMs = (): number => {
       const visits = visitors.visits.filter(({ endedMs }) => endedMs)
       const failedMs = kind === 'post-500' ? failuresOf({ kind, release, visits })[0]?.sentMs : undefined
-      return Math.max(beganMs + DEPLOY_MS, (failedMs ?? 0) + TAKE_BACK_MS + SAMPLE_MS) + extraMs
+      return Math.max(beganMs + DEPLOY_MS, (failedMs ?? 0) + ROLLBACK_MS + SAMPLE_MS) + extraMs
     }
     const isSettled = (): boolean =>
       !isLeaderChanging &&
