@@ -52,6 +52,8 @@ class Row implements StatsRow, ClientResponses {
 
 /** It outlives the daemon, but not a reboot. */
 export class SimulatedHaproxy implements GatewayProxy {
+  /** How long a change takes to apply, in ms. */
+  applyMs = 0
   readonly #boots: number
   #state: ProxyState | null = null
   #status: ProxyStatus | null = null
@@ -79,6 +81,7 @@ export class SimulatedHaproxy implements GatewayProxy {
 
   async apply(desired: DesiredState | null): Promise<ProxyStatus | null> {
     if (!desired) return this.#status
+    if (this.applyMs > 0) await this.host.sim.clock.sleep(this.applyMs)
     await this.countResponses()
     const next = (this.#state && nextState(this.#state, desired)) ?? initialState(desired)
     this.#state = withHolds(next, this.#state, this.#nowMs)

@@ -38,6 +38,8 @@ export interface Plan {
   readonly extras: readonly Extra[]
   /** How long all hosts are off before the first deploy. Cluster time is then behind by as much. */
   readonly downtimeMs: number
+  /** How long the gateways take to apply a change, as on a busy host. */
+  readonly gatewayDelayMs: number
   readonly releases: readonly Release[]
 }
 
@@ -56,7 +58,9 @@ export function drawPlan(seed: number, layouts: readonly Layout[] = LAYOUTS, kin
       return rng.random() < 0.5 ? { kind } : { kind, leaderChange: { cause: pick(rng, causes), afterMs } }
     })
   const extras = EXTRAS.filter(() => rng.random() < 0.3)
-  return { seed, hosts, layout, extras, downtimeMs: pick(rng, [0, 0, 13 * 60_000]), releases }
+  const downtimeMs = pick(rng, [0, 0, 13 * 60_000])
+  const gatewayDelayMs = pick(rng, [0, 0, 700])
+  return { seed, hosts, layout, extras, downtimeMs, gatewayDelayMs, releases }
 }
 
 /** Returns the plan that deploys these kinds in a layout, on one host and without faults. */
@@ -66,5 +70,6 @@ export const plainPlan = (layout: Layout, kinds: readonly Kind[] = KINDS): Plan 
   layout,
   extras: [],
   downtimeMs: 0,
+  gatewayDelayMs: 0,
   releases: kinds.map((kind) => ({ kind })),
 })

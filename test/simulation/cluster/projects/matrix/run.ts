@@ -1,4 +1,4 @@
-import { withDataPath } from '../../model/data-path.js'
+import { DataPath, withDataPath } from '../../model/data-path.js'
 import { execute } from '../../run.js'
 import type { Plan } from './plan.js'
 import { violationsOf } from './rules.js'
@@ -9,13 +9,14 @@ import { Site } from './site.js'
  * The output of the deploy follows on further lines.
  */
 export async function runPlan(plan: Plan, trace?: (line: string) => void): Promise<string> {
-  const { seed, hosts, layout, extras, downtimeMs, releases } = plan
+  const { seed, hosts, layout, extras, downtimeMs, gatewayDelayMs, releases } = plan
   let violation = ''
   const { violations } = await execute({ seed, hosts, trace, wrapExecutor: withDataPath }, async (sim) => {
     if (downtimeMs > 0) {
       await Promise.all(sim.hosts.map((host) => host.powerOff(downtimeMs)))
       await sim.until('the cluster is up', () => sim.leader() && sim.hosts.every((host) => host.isConnected))
     }
+    for (const proxy of sim.state(DataPath).proxies.values()) proxy.applyMs = gatewayDelayMs
     const site = new Site(sim, plan)
     await site.create()
     for (const release of releases) {
