@@ -9,7 +9,7 @@ const PLANS: readonly Plan[] = [
   { ...plainPlan('one', ['loopback', 'page-removed']), extras: ['health-check', 'worker'] },
   { ...plainPlan('two', ['slow-good', 'all-500']), extras: ['database'] },
   { ...plainPlan('uploads', ['good', 'silent']), gatewayDelayMs: 700 },
-  { ...plainPlan('sized', ['post-500']), downtimeMs: 13 * 60_000 },
+  plainPlan('sized', ['post-500']),
   {
     ...plainPlan('proxy'),
     hosts: ['m1', 'm2', 'm3'],

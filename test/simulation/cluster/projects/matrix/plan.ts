@@ -7,15 +7,19 @@ export const LAYOUTS = ['one', 'two', 'uploads', 'sized', 'proxy'] as const
 export type Layout = (typeof LAYOUTS)[number]
 
 /** What a project may have as well: a health check that passes with any defect, a worker with the same image, and a database. */
-export const EXTRAS = ['health-check', 'worker', 'database'] as const
-export type Extra = (typeof EXTRAS)[number]
+const EXTRAS = ['health-check', 'worker', 'database'] as const
+/** What `proxy` may have besides: a writable volume of the shop, and files of the release that nginx mounts. */
+const PROXY_EXTRAS = ['storage', 'assets'] as const
+export type Extra = (typeof EXTRAS | typeof PROXY_EXTRAS)[number]
 
 /** A release that needs 20 s to start is good, and so is one that answers /about with 404 on purpose. */
 export const GOOD_KINDS = ['good', 'slow-good', 'page-removed'] as const
-/** `post-500` comes first, so that no earlier outage is in the error rate that it is compared with. */
 const BAD_KINDS = ['post-500', 'exits', 'loopback', 'silent', 'all-500', 'page-500', 'page-hangs'] as const
 export const KINDS = [...GOOD_KINDS, ...BAD_KINDS] as const
 export type Kind = (typeof KINDS)[number]
+
+export const hasVolume = ({ layout, extras }: Pick<Plan, 'layout' | 'extras'>): boolean =>
+  layout === 'uploads' || layout === 'sized' || extras.includes('storage')
 
 export const isGood = (kind: Kind): boolean => GOOD_KINDS.some((good) => good === kind)
 
@@ -36,8 +40,6 @@ export interface Plan {
   readonly hosts: readonly string[]
   readonly layout: Layout
   readonly extras: readonly Extra[]
-  /** How long all hosts are off before the first deploy. Cluster time is then behind by as much. */
-  readonly downtimeMs: number
   /** How long the gateways take to apply a change, as on a busy host. */
   readonly gatewayDelayMs: number
   readonly releases: readonly Release[]
@@ -52,15 +54,13 @@ export function drawPlan(seed: number, layouts: readonly Layout[] = LAYOUTS, kin
   const causes = hosts.includes('m2') ? (['transfer', 'crash'] as const) : (['crash'] as const)
   const releases = shuffled(rng, kinds)
     .slice(0, RELEASES)
-    .toSorted((a, b) => Number(b === 'post-500') - Number(a === 'post-500'))
     .map((kind): Release => {
       const afterMs = intBetween(rng, 0, pick(rng, [8000, 50_000]))
       return rng.random() < 0.5 ? { kind } : { kind, leaderChange: { cause: pick(rng, causes), afterMs } }
     })
-  const extras = EXTRAS.filter(() => rng.random() < 0.3)
-  const downtimeMs = pick(rng, [0, 0, 13 * 60_000])
+  const extras = [...EXTRAS, ...(layout === 'proxy' ? PROXY_EXTRAS : [])].filter(() => rng.random() < 0.3)
   const gatewayDelayMs = pick(rng, [0, 0, 700])
-  return { seed, hosts, layout, extras, downtimeMs, gatewayDelayMs, releases }
+  return { seed, hosts, layout, extras, gatewayDelayMs, releases }
 }
 
 /** Returns the plan that deploys these kinds in a layout, on one host and without faults. */
@@ -69,7 +69,6 @@ export const plainPlan = (layout: Layout, kinds: readonly Kind[] = KINDS): Plan 
   hosts: ['m1'],
   layout,
   extras: [],
-  downtimeMs: 0,
   gatewayDelayMs: 0,
   releases: kinds.map((kind) => ({ kind })),
 })

@@ -5,6 +5,8 @@ import type { Visit } from './visitors.js'
 /** What has happened with one release in one layout. Times are in ms. */
 export interface Cell {
   readonly layout: Layout
+  /** Whether the shop cannot run twice, so that requests wait during its update. */
+  readonly isHeld: boolean
   readonly kind: Kind
   /** The release's number. That of the release which has served before is `oldRelease`. */
   readonly release: number
@@ -71,8 +73,7 @@ export function* violationsOf(cell: Cell): Iterable<string> {
   }
 
   const waitMs = Math.max(...visits.map((visit) => (visit.endedMs ?? endMs) - visit.sentMs))
-  const isHeld = layout === 'uploads' || layout === 'sized'
-  if (!isHeld && waitMs > (isBehindProxy && PROXY_FAILURES_MS[kind] ? proxyLimitMs : WAIT_MS))
+  if (!cell.isHeld && waitMs > (isBehindProxy && PROXY_FAILURES_MS[kind] ? proxyLimitMs : WAIT_MS))
     yield `wait: a visitor has waited for ${seconds(waitMs)}`
 
   if (status && !cell.output.includes(CAUSES[kind] ?? '')) yield `cause: the output does not have "${CAUSES[kind]}"`

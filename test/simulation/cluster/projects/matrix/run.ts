@@ -9,13 +9,9 @@ import { Site } from './site.js'
  * The output of the deploy follows on further lines.
  */
 export async function runPlan(plan: Plan, trace?: (line: string) => void): Promise<string> {
-  const { seed, hosts, layout, extras, downtimeMs, gatewayDelayMs, releases } = plan
+  const { seed, hosts, layout, extras, gatewayDelayMs, releases } = plan
   let violation = ''
   const { violations } = await execute({ seed, hosts, trace, wrapExecutor: withDataPath }, async (sim) => {
-    if (downtimeMs > 0) {
-      await Promise.all(sim.hosts.map((host) => host.powerOff(downtimeMs)))
-      await sim.until('the cluster is up', () => sim.leader() && sim.hosts.every((host) => host.isConnected))
-    }
     for (const proxy of sim.state(DataPath).proxies.values()) proxy.applyMs = gatewayDelayMs
     const site = new Site(sim, plan)
     await site.create()

@@ -3,7 +3,7 @@ import { Checkout } from '../../operator/checkout.js'
 import type { CommandResult } from '../../operator/contract.js'
 import { runStep } from '../../run.js'
 import type { Simulation } from '../../simulation.js'
-import { type Extra, isGood, type Kind, type Layout, type LeaderChange, type Plan, type Release } from './plan.js'
+import { hasVolume, isGood, type Kind, type LeaderChange, type Plan, type Release } from './plan.js'
 import { DATABASE_IMAGE, NGINX_IMAGE, Programs, STACK } from './programs.js'
 import { type Cell, failuresOf, SAMPLE_MS, ROLLBACK_MS } from './rules.js'
 import { DOMAIN, Visitors } from './visitors.js'
@@ -23,7 +23,6 @@ const LEADER_CHANGE_MS = 20_000
 
 /** A project in one of the layouts, with its visitors. */
 export class Site {
-  readonly #layout: Layout
   readonly #checkout: Checkout
   readonly #programs: Programs
   #visitors!: Visitors
@@ -35,16 +34,15 @@ export class Site {
 
   constructor(
     private readonly sim: Simulation,
-    { layout, extras }: Plan,
+    private readonly plan: Plan,
   ) {
-    this.#layout = layout
     this.#programs = new Programs(sim)
-    this.#checkout = new Checkout(sim, STACK, filesOf(layout, extras))
+    this.#checkout = new Checkout(sim, STACK, filesOf(plan))
   }
 
   async create(): Promise<void> {
     await this.#checkout.succeed('gateway enable')
-    await this.#checkout.succeed(`protect --domain web=${DOMAIN}:80${this.#layout === 'sized' ? ' --size 1G' : ''}`)
+    await this.#checkout.succeed(`protect --domain web=${DOMAIN}:80${this.plan.layout === 'sized' ? ' --size 1G' : ''}`)
     this.#visitors = new Visitors(this.sim)
     await this.deployGoodRelease()
   }
@@ -95,7 +93,8 @@ export class Site {
     while (time.now < endMs + LATE_MS && visits.some(({ endedMs }) => !endedMs)) await clock.sleep(100)
     if (isGood(kind)) this.#goodRelease = release
     return {
-      layout: this.#layout,
+      layout: this.plan.layout,
+      isHeld: hasVolume(this.plan),
       kind,
       release,
       oldRelease,
@@ -131,28 +130,28 @@ export class Site {
 }
 
 /** Returns the project's files, without the one that names its release. Its migration never changes. */
-function filesOf(layout: Layout, extras: readonly Extra[]): Record<string, string> {
-  const hasVolume = layout === 'uploads' || layout === 'sized'
+function filesOf(plan: Plan): Record<string, string> {
+  const { layout, extras } = plan
   const hasDatabase = extras.includes('database')
   const code = { build: '.', restart: 'unless-stopped', ...(hasDatabase && { depends_on: ['db'] }) }
   const shop = {
     ...code,
     ...(extras.includes('health-check') && { healthcheck: { test: ['CMD', '/app/server', 'ping'] } }),
     ...(layout === 'two' && { deploy: { replicas: 2 } }),
-    ...(hasVolume && { volumes: ['uploads:/uploads'] }),
+    ...(hasVolume(plan) && { volumes: ['uploads:/uploads'] }),
   }
   const nginx = {
     image: NGINX_IMAGE,
     restart: 'unless-stopped',
     depends_on: ['app'],
-    volumes: ['./nginx.conf:/etc/nginx/nginx.conf:ro'],
+    volumes: ['./nginx.conf:/etc/nginx/nginx.conf:ro', ...(extras.includes('assets') ? ['./release:/srv/release:ro'] : [])],
   }
   const services = {
     ...(layout === 'proxy' ? { app: shop, web: nginx } : { web: shop }),
     ...(extras.includes('worker') && { worker: { ...code, command: ['/app/server', 'work'] } }),
     ...(hasDatabase && { db: { image: DATABASE_IMAGE, restart: 'unless-stopped', volumes: ['db:/var/lib/postgresql'] } }),
   }
-  const volumes = { ...(hasVolume && { uploads: {} }), ...(hasDatabase && { db: {} }) }
+  const volumes = { ...(hasVolume(plan) && { uploads: {} }), ...(hasDatabase && { db: {} }) }
   return {
     'compose.yaml': JSON.stringify({ services, volumes }),
     Dockerfile: 'FROM scratch\nCOPY . /app\nEXPOSE 80\nCMD ["/app/server"]\n',
