@@ -6,6 +6,7 @@ import type { Manager } from '../../../src/manager/index.js'
 import type { ActiveProblem } from '../../../src/manager/problems/contract.js'
 import { type Commit, createStore, type ReadView, type ReplicatedStore } from '../../../src/manager/store/index.js'
 import { NodeStateStore } from '../../../src/node/index.js'
+import type { Executor } from '../../../src/worker/index.js'
 import { pick } from '../../integration/operations/generator.js'
 import { Observations } from '../../integration/operations/observations.js'
 import { VirtualTime } from '../virtual-time.js'
@@ -14,6 +15,7 @@ import { AcmeServer } from './model/acme.js'
 import type { StoredBackup } from './model/backup-node.js'
 import { firstIdentity } from './model/certificates.js'
 import type { Behaviour, Container } from './model/container.js'
+import type { Daemon } from './model/daemon.js'
 import { Registry } from './model/engine/registry.js'
 import { FileSystem } from './model/file-system.js'
 import { Grpc } from './model/grpc.js'
@@ -40,9 +42,14 @@ export interface SimulationOptions {
   readonly cluster?: Partial<ClusterSpec>
   /** Whether the leader can act on a rebooted node's first report, which lacks the restore points, as it can with real disks. */
   readonly readsPointsLate?: boolean
+  /** Adds to the executor of each daemon, as `withGateway` does. */
+  readonly wrapExecutor?: (executor: Executor, daemon: Daemon) => Executor
   /** Gets the steps, the changes of the store and the daemons' logs. */
   readonly trace?: ((line: string) => void) | undefined
 }
+
+/** How far the cluster time is behind the time of day, in ms, as after a long time without managers. Code that mixes them fails. */
+export const CLUSTER_TIME_LAG_MS = 50 * 3_600_000
 
 /** What the cluster needs from outside. */
 export type Dependency = 'registry' | 'CA' | 'receiver' | 'target' | 'target space'
@@ -99,8 +106,11 @@ export class Simulation {
     const [name, ...others] = this.options.hosts ?? ['m1', 'm2', 'm3', 'w1', 'w2']
     const first = this.#newHost(name!)
     this.hosts.push(first)
+    // The cluster time begins at the first leader's time of day.
+    first.clockOffsetMs = -CLUSTER_TIME_LAG_MS
     first.start()
     await this.initSwarm(first)
+    first.clockOffsetMs = 0
     for (const other of others) await this.join(other)
     await this.until('all nodes are ready', () =>
       this.view()

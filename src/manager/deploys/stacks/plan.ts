@@ -41,9 +41,18 @@ import {
 import type { ReadView } from '../../store/index.js'
 import { type Conditions, judged } from './convergence.js'
 import { awaitedCheckText, dependencyHealth, excusedDependency, withUnverifiedWarning } from './health-checks.js'
+import { checkExits } from './repeated-exits.js'
 import { withRequestWarnings } from './request-notes.js'
 import { jobsText, runningJobs, stopsJob } from './running-jobs.js'
-import { checkPages, hasStartedOnCopy, lateStartError, startingTasks, withStartupWarning } from './starting-tasks.js'
+import {
+  checkReportedStatuses,
+  failedVerification,
+  hasStartedOnCopy,
+  lateStartError,
+  startingTasks,
+  withPagesWarning,
+  withStartupWarning,
+} from './starting-tasks.js'
 import { deployStepsOf, hasFailed, isApplied, isWaiting, nameOf, serviceNamed } from './steps.js'
 import { unattendedLimitMs } from './time-limit.js'
 import { EndpointClaims } from './transfers.js'
@@ -266,8 +275,13 @@ function checked(
   if (reason === 'completed' && desired > 0 && service && isServer(service, mustBeHealthy))
     return fail('task: exited with status 0, but it is a server: it has a health check or a domain')
   if (service && hasStartedOnCopy(input, service, condition)) return { ...step, state: StepState.STEP_CONVERGED }
+  const unverified = service && failedVerification(input, step, service)
+  if (unverified) return unverified
   const next = judged(step, condition)
-  const pages = service && checkPages(input, service)
+  const exits = service && next.state !== StepState.STEP_FAILED ? checkExits(input, step, service) : null
+  if (exits?.error) return fail(exits.error)
+  if (exits?.isPending && next.state === StepState.STEP_CONVERGED && !isLate(input)) return step
+  const pages = service && checkReportedStatuses(input, service)
   if (pages?.error) return fail(pages.error)
   if (pages?.isPending && next.state === StepState.STEP_CONVERGED) return step
   const isIncomplete = mustComplete && (reason === 'job_running' || reason === 'stable')
@@ -275,7 +289,7 @@ function checked(
     return service && next.state === StepState.STEP_CONVERGED
       ? withRequestWarnings(
           input,
-          withStartupWarning(input.view, withUnverifiedWarning(input.view, next, service), service),
+          withStartupWarning(input.view, withUnverifiedWarning(input.view, withPagesWarning(input.deployment, next, service), service), service),
           service,
         )
       : next

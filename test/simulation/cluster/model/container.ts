@@ -29,6 +29,8 @@ export interface Behaviour {
    * health check.
    */
   readonly listenMs?: number
+  /** Whether it opens that port only on loopback. */
+  readonly isOnLoopback?: boolean
   /** By default, a container has a health check unless it has `listenMs`. */
   readonly hasHealthCheck?: boolean
   readonly exitCode?: number
@@ -40,6 +42,8 @@ export interface Behaviour {
   readonly pages?: Readonly<Record<string, number | null>>
   /** How long each response takes, in ms. */
   readonly responseMs?: number
+  /** Answers requests in place of `pages`. It resolves with the status, or with null if the connection is closed. */
+  readonly serve?: (path: string, signal: AbortSignal) => Promise<number | null>
   /** The HTML of pages, and the targets of redirects, by path. */
   readonly html?: Readonly<Record<string, string>>
   readonly redirects?: Readonly<Record<string, string>>
@@ -153,7 +157,11 @@ export class Container {
   /** The ports on which the container listens, or null if its ports are not judged. */
   get listeningPorts(): number[] | null {
     if (this.behaviour.listenMs === undefined) return null
-    return this.host.sim.time.now >= this.listensFromMs ? [80] : []
+    return this.host.sim.time.now >= this.listensFromMs && !this.behaviour.isOnLoopback ? [80] : []
+  }
+
+  get loopbackSockets(): string[] {
+    return this.host.sim.time.now >= this.listensFromMs && this.behaviour.isOnLoopback ? ['127.0.0.1:80'] : []
   }
 
   get isFenced(): boolean {
@@ -168,6 +176,7 @@ export class Container {
   /** Returns the status of a request, or null if the port is closed. The path "" only connects. */
   async respond(path: string, process: Daemon['process'], signal: AbortSignal): Promise<number | null> {
     if (!this.isRunning || this.listeningPorts?.length === 0) return null
+    if (this.behaviour.serve && path !== '') return this.behaviour.serve(path, signal)
     const { pages, redirects, responseMs, checkStatus = 200 } = this.behaviour
     if (pages?.[path] === null) await process.sleep(3_600_000, signal)
     if (responseMs && path !== '') await process.sleep(responseMs, signal)

@@ -49,7 +49,6 @@ export function createExecutor(daemon: Daemon): Executor {
           ...gateway,
           drainedHoldIds: holds.drainedIds,
           closureIds: holds.closureIds,
-          longWaits: holds.longWaits,
         },
         disk: host.raftDisk.full > 0 ? FULL_DISK : null,
         ...host.description,
@@ -164,9 +163,9 @@ function controller(daemon: Daemon, task: Task, dependencies: Dependencies): Tas
     },
     listeningPorts: async () => containers.get(task.id)?.listeningPorts ?? null,
     async observe() {
-      const { listeningPorts: ports, behaviour } = requireContainer()
+      const { listeningPorts: ports, loopbackSockets, behaviour } = requireContainer()
       const hasPassed = behaviour.failure !== 'health check'
-      return { ports, hasHealthCheck: hasPassed && (behaviour.hasHealthCheck ?? ports === null) }
+      return { ports, loopbackSockets, hasHealthCheck: hasPassed && (behaviour.hasHealthCheck ?? ports === null) }
     },
     request: ({ Path }, signal) => requireContainer().respond(Path, process, signal),
     async status() {

@@ -343,11 +343,9 @@ test.serial('a planned restart holds requests for as long as the last start sugg
     shop.release(services)
     t.notRegex(await shop.succeed('deploy --rehearse'), /requests are held for only/)
     await shop.succeed('stack rollback --with-data --force shop')
-    t.is(limitsMs[0], 60_000)
-    t.deepEqual(
-      limitsMs.slice(1).map((ms) => ms > 100_000 && ms < 150_000),
-      [true, true],
-    )
+    t.is(limitsMs[0], 135_000, 'a start of 45 s, errors for 30 s, and a minute for the rollback')
+    t.is(limitsMs[1], 300_000, 'three times the start on the copy, and the undo')
+    t.true(limitsMs[2]! > 100_000 && limitsMs[2]! < 150_000)
     await sim.clock.sleep(1000)
     t.is(sim.view().get('domain', DOMAIN)!.routes[0]!.holdLimitMs, 0)
   }),
@@ -395,28 +393,6 @@ test.serial('each planned replacement holds requests until the new task works, a
     sim.containers('shop_web')[0]!.end(1)
     await sim.clock.sleep(10_000)
     t.deepEqual([[...new Set(unheld)], route().holdLimitMs], [['crash'], 0])
-  }),
-)
-
-test.serial('a deploy says if requests have waited long for a single replica', (t) =>
-  simulate({ hosts: ['m1'] }, async (sim) => {
-    const shop = new Shop(sim)
-    await shop.create({ db, web })
-    const deploy = (replicas: number): Promise<string> => {
-      shop.release({ db, web: { ...web, replicas } })
-      return shop.succeed('deploy')
-    }
-    t.notRegex(await deploy(1), /requests waited/)
-    const { byHost, longWaits } = sim.state(Gateways)
-    sim.containerStarted.on(({ task }) => {
-      longWaits.push({ taskId: task.id, waitedMs: 4000 })
-      for (const gateway of byHost.values()) gateway.report()
-    })
-    t.regex(
-      await deploy(1),
-      /requests waited for up to 4 ?s while the only replica of shop_web .*replicas: 2.*start-first/,
-    )
-    t.notRegex(await deploy(2), /requests waited/)
   }),
 )
 
