@@ -1,6 +1,5 @@
 // The routes by which the leader probes the tasks of a rehearsed deploy: their pages and ports, and the paths that visitors use.
 
-import { SLOW_REQUEST_TIMEOUT_MS } from '../../common/rules/startup.js'
 import { once } from 'node:events'
 import { get, type IncomingHttpHeaders, type IncomingMessage } from 'node:http'
 import { connect } from 'node:http2'
@@ -16,6 +15,7 @@ import {
 import { conflict, ShoalError } from '../../common/index.js'
 import { loopbackText } from '../../common/rules/listening.js'
 import { pageAssets } from '../../common/rules/page-assets.js'
+import { SLOW_REQUEST_TIMEOUT_MS } from '../../common/rules/startup.js'
 import type { ContainerView } from '../../engine/index.js'
 import { strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'

@@ -52,7 +52,9 @@ export function planHolds(view: ReadView, requests: readonly Task[], nowMs: numb
   // Gateways report only on holds that are stored.
   for (const task of writes.length > 0 ? [] : waiting) {
     // The task's node waits for the running requests of its own routes.
-    const own = [...holds].filter(([{ id }, hold]) => id !== task.serviceId && hold?.serviceIds.includes(task.serviceId))
+    const own = [...holds].filter(
+      ([{ id }, hold]) => id !== task.serviceId && hold?.serviceIds.includes(task.serviceId),
+    )
     const isOver = ([service, hold]: (typeof own)[number]): boolean =>
       isDrained(view, hold!) ||
       hasPassed(clusterMs(task.hold!.since) + Math.min(HOLD_DRAIN_MAX_MS, holdLimitMs(view, service) / 3))

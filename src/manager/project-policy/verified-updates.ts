@@ -1,5 +1,5 @@
 // Which new tasks a deployment verifies, and in which order they replace the old ones (docs/internals/verification.md). Pure.
-import { isOfProject } from '../../common/rules/listening.js'
+
 import {
   type Deployment,
   DeploymentState,
@@ -8,6 +8,7 @@ import {
   TaskVerification,
   type VerifiedService,
 } from '#proto'
+import { isOfProject } from '../../common/rules/listening.js'
 import { specName } from '../objects/look-up.js'
 import { isDeploying, stackOf } from '../objects/stack.js'
 import type { ReadView } from '../objects/store-contract.js'

@@ -87,7 +87,8 @@ export async function judgePages(
     const cutoff = new AbortController()
     using _timer = isHanging ? clock.after(Math.max(RETRY_MAX_MS, earlier.dueMs - sentMs), () => cutoff.abort()) : null
     // Each request that is given up adds to the queue of an application that starts on a busy CPU.
-    const hasTimedOut = check.AsVisitor && page === pages[0] && earlier?.failure.status === NO_RESPONSE && !earlier.result?.IsClosed
+    const hasTimedOut =
+      check.AsVisitor && page === pages[0] && earlier?.failure.status === NO_RESPONSE && !earlier.result?.IsClosed
     const sent = hasTimedOut ? { ...requests, check: { ...check, WaitsLonger: true } } : requests
     const answer = await requestPage(modules, sent, path, AbortSignal.any([signal, cutoff.signal]))
     const result = answer ?? (cutoff.signal.aborted ? earlier!.result : null)

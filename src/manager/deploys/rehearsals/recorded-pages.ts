@@ -44,7 +44,8 @@ export function readyTask(view: ReadView, name: string): Task | undefined {
   const ready = tasksNamed(view, name)
     .filter((task) => isReady(task) && canReportEnd(view, task))
     .sort(byCreation)
-  const isUpToDate = (task: Task): boolean => !isDirty(task, view.byName('service', name)!, view.get('node', task.nodeId))
+  const isUpToDate = (task: Task): boolean =>
+    !isDirty(task, view.byName('service', name)!, view.get('node', task.nodeId))
   return ready.find(isUpToDate) ?? ready[0]
 }
 
@@ -75,7 +76,12 @@ export async function recordPages(modules: CheckModules, deployment: Deployment,
     const incompleteRoutes = routes.flatMap(({ route }, i) => (found[i]!.gap ? keyOf(route) : []))
     // The unverified tasks of a deploy that this one has superseded may be all that runs.
     const inherited = stored.verification.routes.filter(({ route }) => !recorded.some((other) => other.route === route))
-    const verification = { ...stored.verification, isRecorded: true, routes: [...recorded, ...inherited], incompleteRoutes }
+    const verification = {
+      ...stored.verification,
+      isRecorded: true,
+      routes: [...recorded, ...inherited],
+      incompleteRoutes,
+    }
     tx.update('deployment', { ...stored, verification })
   })
 }

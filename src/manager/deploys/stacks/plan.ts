@@ -285,7 +285,11 @@ function checked(
     return service && next.state === StepState.STEP_CONVERGED
       ? withRequestWarnings(
           input,
-          withStartupWarning(input.view, withUnverifiedWarning(input.view, withPagesWarning(input.deployment, next, service), service), service),
+          withStartupWarning(
+            input.view,
+            withUnverifiedWarning(input.view, withPagesWarning(input.deployment, next, service), service),
+            service,
+          ),
           service,
         )
       : next

@@ -1,6 +1,5 @@
 // What the tasks of a project that are starting up mean for its deployment (docs/reference/projects.md, "Slow starts"). Pure.
-import { listOf } from '../../../common/list-of.js'
-import { storedDomainLabels } from '../../gateway/labels.js'
+
 import {
   type Deployment,
   DeploymentState,
@@ -13,6 +12,7 @@ import {
   VerificationState,
 } from '#proto'
 import { secondsText } from '../../../common/index.js'
+import { listOf } from '../../../common/list-of.js'
 import { CHECK_LABEL } from '../../../common/rules/domain-labels.js'
 import type { ServiceCondition } from '../../../common/rules/service-condition.js'
 import {
@@ -27,6 +27,7 @@ import {
   startupText,
 } from '../../../common/rules/startup.js'
 import { isUnverified } from '../../../common/rules/verification.js'
+import { storedDomainLabels } from '../../gateway/labels.js'
 import {
   clusterMs,
   DEFAULT_MONITOR_MS,

@@ -30,7 +30,8 @@ function dueState(view: ReadView, task: Task): VerificationState | null {
   if (!service || verifyingDeployment(view, service)) return null
   const isUsable = isReadyOnNode(task) && !task.status!.startup?.loopbackSockets.length
   // A starting page, or a release with a broken page, is better than no task.
-  if (!view.tasksOfService(service.id).some(isReady)) return isUsable || awaitsResponse(task) ? VERIFICATION_PASSED : null
+  if (!view.tasksOfService(service.id).some(isReady))
+    return isUsable || awaitsResponse(task) ? VERIFICATION_PASSED : null
   const { state, hasFailedPage } = task.verification!
   if (hasFailedPage) return state === VERIFICATION_FAILED ? null : VERIFICATION_FAILED
   return isUsable && !isOutdated(view, service, task) ? VERIFICATION_PASSED : null

@@ -215,23 +215,24 @@ export class Verifier {
       failsOnLoopback: !mayHaveMigrated,
     }
     const awaited = (): string[] => (hasDomain ? awaitedServices(this.#view, this.#deployment, service) : [])
-    const judge = (): Promise<ProbeFailure[] | null> => judgeRoutes(this.modules, routes, {
-      startingWaitMs: Number.POSITIVE_INFINITY,
-      limitMs: (route, failure, result) =>
-        awaited().length > 0 ? Number.POSITIVE_INFINITY : productionLimitMs(route.pages, failure, result, limits),
-      requestsAssets: () =>
-        !isEssentialOnly && unreplacedSteps(this.#view, this.#deployment).every(({ name }) => name === entry.name),
-      onRetry: async (failing) => {
-        const [other] = awaited()
-        const hasFailedPage = !isStart(failing, routes)
-        const message = other ? `it waits for ${other}` : hasFailedPage ? errorText(failing) : startText(failing[0]!)
-        if (present()) await this.#updateTask(task.id, { message, hasFailedPage })
-      },
-      signal: AbortSignal.any([this.#signal, ended.signal]),
-    }).catch((error: unknown) => {
-      if (!ended.signal.aborted) throw error
-      return null
-    })
+    const judge = (): Promise<ProbeFailure[] | null> =>
+      judgeRoutes(this.modules, routes, {
+        startingWaitMs: Number.POSITIVE_INFINITY,
+        limitMs: (route, failure, result) =>
+          awaited().length > 0 ? Number.POSITIVE_INFINITY : productionLimitMs(route.pages, failure, result, limits),
+        requestsAssets: () =>
+          !isEssentialOnly && unreplacedSteps(this.#view, this.#deployment).every(({ name }) => name === entry.name),
+        onRetry: async (failing) => {
+          const [other] = awaited()
+          const hasFailedPage = !isStart(failing, routes)
+          const message = other ? `it waits for ${other}` : hasFailedPage ? errorText(failing) : startText(failing[0]!)
+          if (present()) await this.#updateTask(task.id, { message, hasFailedPage })
+        },
+        signal: AbortSignal.any([this.#signal, ended.signal]),
+      }).catch((error: unknown) => {
+        if (!ended.signal.aborted) throw error
+        return null
+      })
     let failures = await judge()
     // On a busy node, the proxy may have sent those requests to the old task. The monitor period runs meanwhile.
     if (failures?.length === 0 && !hasDomain && oldServes) {
@@ -359,7 +360,8 @@ const startText = ({ route, message }: ProbeFailure): string => `${route} does n
 
 /** Whether the failures are those of an application that is still starting. */
 const isStart = ([first]: readonly ProbeFailure[], routes: readonly RecordedRequests[]): boolean =>
-  isStartingFailure(first!) && routes.some(({ route, pages }) => route === first!.route && pages[0]!.path === first!.path)
+  isStartingFailure(first!) &&
+  routes.some(({ route, pages }) => route === first!.route && pages[0]!.path === first!.path)
 
 /** Describes the result of `judgeRoutes`. `limitMs` is the time for a start. */
 function describe(

@@ -219,7 +219,13 @@ partialDeploy('other changes move no service', PARTIAL, {}, { 'they are on two n
 const manifestOf = (settings: string, ...names: string[]): proto.ProjectManifest =>
   proto.ProjectManifest.create({
     ...{ settings, shoalFile: settings && 'compose.shoal.yaml' },
-    services: names.map((name) => ({ name, service: `shop_${name}`, dependsOn: [], profiles: [], mayStartFirst: false })),
+    services: names.map((name) => ({
+      name,
+      service: `shop_${name}`,
+      dependsOn: [],
+      profiles: [],
+      mayStartFirst: false,
+    })),
     paths: names.map((name) => proto.ProjectPath.create({ path: `./${name}` })),
   })
 const deploysWeb = (isPartial: boolean): s.Change =>

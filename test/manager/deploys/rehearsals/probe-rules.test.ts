@@ -6,7 +6,6 @@ import {
   comparedFailures,
   comparedPage,
   countedFailures,
-  countedFailures,
   ERROR_WAIT_MS,
   failsPage,
   failureTexts,

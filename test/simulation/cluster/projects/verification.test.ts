@@ -61,12 +61,15 @@ class Shop extends Checkout {
     this.served.length = 0
     const beganMs = this.cluster.time.now
     const { ended } = this.start(line)
-    for (let result; ; result = await Promise.race([ended, this.cluster.clock.sleep(200)])) {
+    const note = (): void => {
       if (this.served.at(-1) !== this.serving()) this.served.push(this.serving())
-      if (!result) continue
-      const seconds = (this.cluster.time.now - beganMs) / 1000
-      return { status: result.status, output: result.stdout + result.stderr, seconds }
     }
+    note()
+    const timer = this.cluster.clock.every(200, note)
+    const { status, stdout, stderr } = await ended
+    timer.cancel()
+    note()
+    return { status, output: stdout + stderr, seconds: (this.cluster.time.now - beganMs) / 1000 }
   }
 }
 
@@ -110,7 +113,12 @@ test.serial('a service that has to stop first is held through the verdict and th
     sim.containerStarted.on(() => limitsMs.push(holdLimitMs(sim.view(), sim.service('shop_web')!)))
     const isHeldAtStop: boolean[] = []
     sim.containers('shop_web')[0]!.exited.on(() => {
-      isHeldAtStop.push(sim.state(Gateways).byHost.values().every((gateway) => gateway.stats().some(({ hold }) => hold?.id)))
+      isHeldAtStop.push(
+        sim
+          .state(Gateways)
+          .byHost.values()
+          .every((gateway) => gateway.stats().some(({ hold }) => hold?.id)),
+      )
     })
     const { status, output, seconds } = await shop.release('silent')
     t.deepEqual(isHeldAtStop, [true], 'the gateway has the hold before the old task stops')
@@ -173,7 +181,11 @@ test.serial('a deploy that takes over from another judges the task that the firs
     const shop = await new Shop(sim).create(WITH_UPLOADS)
     shop.write({ 'app/code': 'cart' })
     const first = shop.start('deploy')
-    const isJudged = (): boolean => sim.view().list('task').some((task) => task.verification?.message.includes('500'))
+    const isJudged = (): boolean =>
+      sim
+        .view()
+        .list('task')
+        .some((task) => task.verification?.message.includes('500'))
     await sim.until('the cart has failed', isJudged, 60_000)
     const { status, output } = await shop.release('cart')
     await first.ended
@@ -205,7 +217,11 @@ test.serial('a cancel lets no task serve whose page has failed', (t) =>
     const shop = await new Shop(sim).create(CODE)
     shop.write({ 'app/code': 'cart' })
     const deploy = shop.start('deploy')
-    const hasFailed = (): boolean => sim.view().list('task').some((task) => task.verification?.hasFailedPage)
+    const hasFailed = (): boolean =>
+      sim
+        .view()
+        .list('task')
+        .some((task) => task.verification?.hasFailedPage)
     await sim.until('the cart has failed', hasFailed, 60_000)
     await shop.succeed('stack cancel shop')
     await deploy.ended
