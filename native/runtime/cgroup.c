@@ -337,6 +337,27 @@ int64_t cgroup_oom_kills(const struct cgroup *cg) {
   return p ? strtoll(p + 9, NULL, 10) : -1;
 }
 
+// Returns the number after `key` in a file of the tree, or -1.
+static int64_t number_in(const struct cgroup_tree *t, const char *name, const char *key) {
+  autofree char *file = xasprintf("%s/%s", t->dir, name);
+  autobuf b = {0};
+  if (read_file_at(AT_FDCWD, file, &b, 65536) < 0 || !b.p) return -1;
+  const char *p = strstr(b.p, key);
+  return p ? strtoll(p + strlen(key), NULL, 10) : -1;
+}
+
+bool cgroup_below_memory_limit(const struct cgroup *cg) {
+  const struct cgroup_tree *t = cgroup_tree_of(cg, "memory");
+  if (!t) return false;
+  if (t->v2) return number_in(t, "memory.events", "\noom ") == 0;
+  // Version 1 does not count its own OOMs. A charge of several pages fails a little below the limit.
+  const int64_t slack = 1 << 20;
+  int64_t peak = number_in(t, "memory.max_usage_in_bytes", "");
+  if (peak < 0 || peak >= number_in(t, "memory.limit_in_bytes", "") - slack) return false;
+  int64_t with_swap = number_in(t, "memory.memsw.max_usage_in_bytes", "");
+  return with_swap < 0 || with_swap < number_in(t, "memory.memsw.limit_in_bytes", "") - slack;
+}
+
 bool cgroup_oom_waits(const struct cgroup *cg) {
   const struct cgroup_tree *t = cgroup_tree_of(cg, "memory");
   if (!t || t->v2) return false;

@@ -47,6 +47,8 @@ void cgroup_thaw_process(const struct cgroup *cg, pid_t pid);
 bool cgroup_frozen(const struct cgroup *cg);
 void cgroup_signal(const struct cgroup *cg, int sig);                // SIGKILL also thaws
 int cgroup_pids(const struct cgroup *cg, pid_t **out);              // all, also of groups below; number
+// Whether the group has never reached its own limit, so that an OOM kill was for that of a parent or of the host.
+bool cgroup_below_memory_limit(const struct cgroup *cg);
 int64_t cgroup_oom_kills(const struct cgroup *cg);                  // -1: unknown
 bool cgroup_oom_waits(const struct cgroup *cg);                     // v1 with the OOM killer disabled: processes are blocked under OOM
 int cgroup_oom_watch(const struct cgroup *cg);                      // eventfd (v1) or inotify (v2) that becomes readable; -1

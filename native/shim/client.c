@@ -138,8 +138,8 @@ static const char *status_now(void) {
 
 static void exit_event(struct buf *b) {
   const struct proc *p = proc_find(NULL);
-  buf_fmt(b, "{\"event\":\"exit\",\"exitCode\":%d,\"signal\":%d,\"oomKilled\":%s,\"finishedAtMs\":%lld}", p->code, p->signal,
-          shim.oom_killed ? "true" : "false", (long long)p->finished_at);
+  buf_fmt(b, "{\"event\":\"exit\",\"exitCode\":%d,\"signal\":%d,%s,\"finishedAtMs\":%lld}", p->code, p->signal,
+          oom_fields(), (long long)p->finished_at);
 }
 
 static struct proc *find_target(const struct json *rq, struct err *e) {

@@ -241,8 +241,8 @@ static void record_exit(void) {
   log_finish(&shim.log);
   if (shim.started) {
     autobuf b = {0};
-    buf_fmt(&b, "{\"exitCode\":%d,\"signal\":%d,\"oomKilled\":%s,\"error\":\"\",\"finishedAtMs\":%lld}\n", p->code, p->signal,
-            shim.oom_killed ? "true" : "false", (long long)p->finished_at);
+    buf_fmt(&b, "{\"exitCode\":%d,\"signal\":%d,%s,\"error\":\"\",\"finishedAtMs\":%lld}\n", p->code, p->signal,
+            oom_fields(), (long long)p->finished_at);
     if (replace_file_at(shim.dir, "exit.json", b.p, b.len) < 0)
       fprintf(stderr, "shoal-shim %s: cannot write exit.json: %s\n", shim.id, strerror(errno));
   }
@@ -252,8 +252,8 @@ static void record_exit(void) {
   emit_oom();
   clients_eof(p);
   autobuf ev = {0};
-  buf_fmt(&ev, "{\"event\":\"exit\",\"exitCode\":%d,\"signal\":%d,\"oomKilled\":%s,\"finishedAtMs\":%lld}", p->code, p->signal,
-          shim.oom_killed ? "true" : "false", (long long)p->finished_at);
+  buf_fmt(&ev, "{\"event\":\"exit\",\"exitCode\":%d,\"signal\":%d,%s,\"finishedAtMs\":%lld}", p->code, p->signal,
+          oom_fields(), (long long)p->finished_at);
   clients_event(ev.p, NULL);
   source_close(&shim.oom);
   poststop();

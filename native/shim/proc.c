@@ -207,6 +207,11 @@ void proc_watch(struct proc *p, int master) {
   source_add(&p->out, EPOLLIN);
 }
 
+const char *oom_fields(void) {
+  if (shim.oom_below_limit) return "\"oomKilled\":true,\"oomBelowLimit\":true";
+  return shim.oom_killed ? "\"oomKilled\":true" : "\"oomKilled\":false";
+}
+
 void proc_reap(void) {
   for (;;) {
     int status;
@@ -223,6 +228,7 @@ void proc_reap(void) {
       if (!p->exec) {
         int64_t ooms = cgroup_oom_kills(&shim.c.cg);
         shim.oom_killed = ooms > shim.oom_before;
+        shim.oom_below_limit = shim.oom_killed && cgroup_below_memory_limit(&shim.c.cg);
         struct err ignored;
         if (cgroup_frozen(&shim.c.cg)) (void)cgroup_freeze(&shim.c.cg, false, &ignored);
         cgroup_signal(&shim.c.cg, SIGKILL);

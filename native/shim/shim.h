@@ -171,7 +171,7 @@ struct client {
 struct shim {
   int epoll, dir;  // run directory
   char *id, *bundle, *cgroup_path, *seccomp_file, *runtime;  // runtime NULL: the library
-  bool created, started, deleting, ending, has_agent, has_poststop, oom_killed, stdin_once;
+  bool created, started, deleting, ending, has_agent, has_poststop, oom_killed, oom_below_limit, stdin_once;
   bool no_new_privs;  // of the container, and so of each exec
   int status_fd;
   int null_tmpfs;  // see null-device.h
@@ -205,6 +205,7 @@ struct proc *proc_new(const char *exec);
 int proc_pipes(struct proc *p, bool tty, bool want_stdin, int stdio[3], struct err *e);
 void proc_watch(struct proc *p, int master);
 void proc_stdin(struct proc *p, const char *data, size_t n, bool eof);
+const char *oom_fields(void);  // the JSON members that say whether the OOM killer has acted in the container
 void proc_reap(void);
 void proc_release(void);  // reads again from those whose clients have space
 void proc_settle(void);  // finishes what has ended and is drained

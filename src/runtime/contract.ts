@@ -581,6 +581,8 @@ export interface ExitRecord {
   readonly exitCode: number
   readonly signal: number
   readonly oomKilled: boolean
+  /** The OOM killer has acted although the container had not reached its own memory limit. */
+  readonly oomBelowLimit?: boolean
   readonly error: string
   readonly finishedAtMs: number
 }

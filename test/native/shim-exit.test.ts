@@ -60,6 +60,7 @@ run('a process killed for memory is recorded as such, with an event', async (t) 
   t.true((await s.event('exit')).oomKilled)
   await c.ended()
   t.true(c.json('exit.json').oomKilled)
+  t.is(c.json('exit.json').oomBelowLimit, undefined)
 })
 
 run('a process that waits for memory because it is not to be killed has the event too', async (t) => {

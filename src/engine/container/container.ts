@@ -92,7 +92,8 @@ export class Container {
     const shown = this.lifecycle.state.exiting ?? this.record
     const { status, pid, exitCode, oomKilled, error, startedAtMs, finishedAtMs } = shown
     const health = this.health?.view() ?? null
-    const state = { status, pid, exitCode, oomKilled, error, startedAtMs, finishedAtMs, health }
+    const oom = { oomKilled, ...(shown.oomBelowLimit && { oomBelowLimit: true }) }
+    const state = { status, pid, exitCode, ...oom, error, startedAtMs, finishedAtMs, health }
     return shown.isInterrupted ? { ...state, isInterrupted: true } : state
   }
 

@@ -108,7 +108,8 @@ function runState(from: RunState): RunState {
   const { status, pid, exitCode, oomKilled, error, startedAtMs, finishedAtMs } = from
   const { isInterrupted, restartCount, hasBeenStartedBefore, removesVolumes } = from
   const history = { isInterrupted, restartCount, hasBeenStartedBefore, removesVolumes }
-  return { status, pid, exitCode, oomKilled, error, startedAtMs, finishedAtMs, ...history }
+  const oom = { oomKilled, oomBelowLimit: (oomKilled && from.oomBelowLimit) || undefined }
+  return { status, pid, exitCode, ...oom, error, startedAtMs, finishedAtMs, ...history }
 }
 
 export function step(state: State, event: Event, facts: Facts): Transition {
@@ -356,6 +357,7 @@ function onExit(before: State, exit: ExitRecord, facts: Facts): Transition {
     error,
     finishedAtMs,
     oomKilled: before.oomKilled || exit.oomKilled,
+    oomBelowLimit: exit.oomBelowLimit,
   }
   const isStopRequested = before.intent !== 'run' || before.daemon !== 'running'
   const decision = decideRestart({

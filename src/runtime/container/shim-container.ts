@@ -277,6 +277,7 @@ export class ShimContainer implements LiveContainer {
         exitCode: Number(event.exitCode),
         signal: Number(event.signal ?? 0),
         oomKilled: event.oomKilled === true,
+        ...(event.oomBelowLimit === true && { oomBelowLimit: true }),
         error: typeof event.error === 'string' ? event.error : '',
         finishedAtMs: Number(event.finishedAtMs ?? this.modules.clock.now()),
       })

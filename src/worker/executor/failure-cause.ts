@@ -20,10 +20,13 @@ export function unhealthyMessage(health: State['health'], message: string = UNHE
 }
 
 /** What the OOM killer did to a container that has exited; "" if nothing. `limitBytes` is 0 without a memory limit. */
-export function oomMessage({ oomKilled, exitCode }: Pick<State, 'oomKilled' | 'exitCode'>, limitBytes: number): string {
+export function oomMessage(
+  { oomKilled, oomBelowLimit, exitCode }: Pick<State, 'oomKilled' | 'oomBelowLimit' | 'exitCode'>,
+  limitBytes: number,
+): string {
   if (!oomKilled || exitCode === 0) return ''
   const killed = exitCode === KILLED ? 'killed' : 'one of its processes was killed'
-  if (limitBytes <= 0) return `${killed} because the node was out of memory (OOMKilled)`
+  if (limitBytes <= 0 || oomBelowLimit) return `${killed} because the node was out of memory (OOMKilled)`
   const [unit, bytes] = limitBytes >= 2 ** 30 ? (['GiB', 2 ** 30] as const) : (['MiB', 2 ** 20] as const)
   return `${killed} by its memory limit of ${Number((limitBytes / bytes).toFixed(2))} ${unit} (OOMKilled)`
 }

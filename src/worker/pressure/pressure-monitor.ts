@@ -93,7 +93,7 @@ export class PressureMonitor {
 function stateOf({ state, hostConfig }: Pick<ContainerView, 'state' | 'hostConfig'>): ContainerSample['state'] {
   if (state.pid > 0) return 'running'
   if (!state.oomKilled || state.exitCode !== EXIT_KILLED) return 'stopped'
-  return hostConfig.Memory ? 'killedAtLimit' : 'killedByNode'
+  return hostConfig.Memory && !state.oomBelowLimit ? 'killedAtLimit' : 'killedByNode'
 }
 
 /** An executor that also describes the node's shortages, and the memory that it reserves for the system. */

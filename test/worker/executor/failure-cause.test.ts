@@ -13,10 +13,11 @@ test("an unhealthy task's error begins with Docker's text and has the check's ou
   t.regex(after(1, '\0'.repeat(4096)), /^.{300,400}…$/)
 })
 
-test('an OOM kill names the memory limit, or the node if there is none', (t) => {
+test('an OOM kill names the memory limit, or the node if the task has not reached one', (t) => {
   const killed = { oomKilled: true, exitCode: 137 }
   t.is(oomMessage(killed, 12 * 2 ** 20), 'killed by its memory limit of 12 MiB (OOMKilled)')
   t.is(oomMessage(killed, 0), 'killed because the node was out of memory (OOMKilled)')
+  t.is(oomMessage({ ...killed, oomBelowLimit: true }, 2 ** 30), 'killed because the node was out of memory (OOMKilled)')
   t.regex(oomMessage({ ...killed, exitCode: 1 }, 1.5 * 2 ** 30), /^one of its processes was killed .* 1\.5 GiB/)
   t.is(oomMessage({ ...killed, oomKilled: false }, 2 ** 30), '')
 })
