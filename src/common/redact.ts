@@ -37,6 +37,10 @@ export const redactQueries = (text: string): string =>
 /** Hides passwords, tokens and queries in a message that is shown to others than its author. */
 export const redactMessage = (text: string): string => redactSecrets(redactQueries(text))
 
+/** Hides the logins and queries of the URLs in a text, and leaves the rest as it is. For the records of builds. */
+export const withoutUrlCredentials = (text: string): string =>
+  text.replace(/:\/\/[^\s"']+/g, (url) => url.replace(/^:\/\/[^/]*@/, `://${REDACTED}@`).replace(/\?[^#]+/, '?...'))
+
 /** Values that would also be found in a message's own words: short ones, and words such as "volume" or "default". */
 export const COMMON_VALUE = /^(.{0,5}|[A-Za-z][a-z]{5,6})$/s
 /** The names of options whose values are removed at any length. */

@@ -151,6 +151,8 @@ export interface ContainerState {
   readonly pid: number
   readonly exitCode: number
   readonly oomKilled: boolean
+  /** The OOM killer has acted although the container had not reached its own memory limit. */
+  readonly oomBelowLimit?: boolean
   /** The last run was ended by a shutdown of the daemon or the host, or by a power failure. */
   readonly isInterrupted?: true
   readonly error: string
@@ -164,7 +166,7 @@ export interface ContainerState {
       readonly endMs: number
       readonly exitCode: number
       readonly output: string
-      /** The output of a check that has failed, without the values of its variables and arguments. Messages quote this. */
+      /** The output of a check that has failed, without the values of its variables, secrets and arguments. Messages quote this. */
       readonly redactedOutput?: string
     }[]
   } | null

@@ -1,5 +1,6 @@
 import type { Readable } from 'node:stream'
 import { conflict, invalid, notFound, ShoalError, unimplemented } from '../common/index.js'
+import type { NamedValue } from '../common/redact-output.js'
 import type { StoreSettings } from '../common/rules/store-settings.js'
 import type { Digest } from '../runtime/index.js'
 import type { CreateContainerBody, EndpointSettings, HostConfig } from './api-types.js'
@@ -9,6 +10,7 @@ import { attachUnlessExited, PendingAttachment } from './attach/pending-attachme
 import type { Container } from './container/container.js'
 import { containerEvent } from './container/container-events.js'
 import { aliasOf } from './container/link-spec.js'
+import { readSecretValues } from './container/secret-env.js'
 import { isRunningOrRestarting, notRunning } from './container/state-machine.js'
 import type { EngineContext } from './context.js'
 import type {
@@ -311,6 +313,10 @@ export class Containers implements ContainerService {
     // Without a terminal there is nothing to resize. dockerd accepts the call all the same.
     if (container.record.config.Tty) await container.live.resize(width, height)
     containerEvent(this.ctx, container, 'resize', { height: String(height), width: String(width) })
+  }
+
+  async secretValues(reference: string): Promise<NamedValue[]> {
+    return readSecretValues((await this.#findAfterStart(reference)).record)
   }
 
   async storeSettings(reference: string): Promise<StoreSettings[] | null> {

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import type { Readable, Writable } from 'node:stream'
 import type { Int64, UserMaps } from '../common/index.js'
+import type { NamedValue } from '../common/redact-output.js'
 import type { SecretVariable } from '../common/rules/secret-env.js'
 import type { StoreSettings } from '../common/rules/store-settings.js'
 import type { EndpointRecord, NetworkService, PortPublication } from '../overlay/index.js'
@@ -233,6 +234,8 @@ export interface ContainerService {
       readonly isReplaceable?: boolean
       /** For a task: variables of all its processes, with the host's files that have their values. */
       readonly secretEnv?: readonly (SecretVariable & { readonly path: string })[]
+      /** For a task: the host's files that have its secrets, whose values are left out of messages. */
+      readonly secretFiles?: readonly { readonly name: string; readonly path: string }[]
       /** Submounts of read-only mounts stay writable unless a mount says otherwise, as before API 1.44. */
       readonly hasWritableSubmounts?: boolean
     },
@@ -286,6 +289,8 @@ export interface ContainerService {
   ): Promise<{ readonly titles: readonly string[]; readonly processes: readonly (readonly string[])[] }>
   /** When the data stores in a running container write what they have acknowledged. Null if it has neither a volume nor Redis. */
   storeSettings(reference: string): Promise<StoreSettings[] | null>
+  /** The values of a task's secrets, for redacting the output of its commands. Callers must not store or log them. */
+  secretValues(reference: string): Promise<NamedValue[]>
   stats(reference: string, scope?: StatsScope): Promise<StatsSample>
   changes(reference: string): Promise<readonly { readonly path: string; readonly kind: 0 | 1 | 2 }[]>
   export(reference: string): Promise<Readable>
@@ -470,9 +475,21 @@ export interface BuildLimits {
   readonly stack: string
   /** Memory and swap together. */
   readonly memoryBytes: number
+  /** The memory of all deployers' commands on this host together. */
+  readonly sharedMemoryBytes: number
   /** 0 for no limit. */
   readonly nanoCpus: number
 }
+
+/** How a build's command has ended. */
+export interface BuildCommandExit {
+  readonly exitCode: number
+  /** If the OOM killer has killed one of its processes: whose memory was exhausted. */
+  readonly exhausted?: 'own' | 'shared' | 'host'
+}
+
+/** The `oom_score_adj` of builds. It is the highest, so the kernel kills a build before any task. */
+export const BUILD_OOM_SCORE_ADJ = 1000
 
 /** A network namespace for the downloads of a deployer's build. It reaches what the build's commands reach. */
 export interface BuildNetwork extends AsyncDisposable {
@@ -517,7 +534,7 @@ export interface Engine {
   /** Reads the CDI spec files, as far as they have changed. */
   devices(): Promise<DeviceInventory>
   /**
-   * Resolves with the command's exit code. If the signal aborts, the command is killed. When the promise settles,
+   * Resolves when the command has ended. If the signal aborts, the command is killed. When the promise settles,
    * nothing of it is left.
    *
    * @throws invalid `execFailed` with field `exitCode` for a program that cannot be run
@@ -528,7 +545,7 @@ export interface Engine {
       readonly onOutput: (stream: 'stdout' | 'stderr', data: Uint8Array) => void
       readonly signal: AbortSignal
     },
-  ): Promise<number>
+  ): Promise<BuildCommandExit>
   /** Creates a network namespace with the network policy of a stack. */
   openBuildNetwork(stack: string): Promise<BuildNetwork>
   /**

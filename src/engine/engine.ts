@@ -12,6 +12,7 @@ import { EventHub } from './events.js'
 import { openContainersDir } from './files/dockerd-layout.js'
 import { ImageFiles } from './files/image-files.js'
 import { readHostInfo } from './host-info.js'
+import { deployerBuildsParent } from './lifecycle/build-cgroup.js'
 import { killBuildCommands, openBuildNetwork, runBuildCommand } from './lifecycle/build-command.js'
 import { GarbageCollector } from './lifecycle/garbage-collector.js'
 import { prepareRootDir } from './lifecycle/launch.js'
@@ -137,6 +138,7 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, n
       offImages?.()
       offVolumes?.()
       await ctx.sweeper.flush()
+      await removeEmptyCgroup(deployerBuildsParent(options.cgroupParent))
       await removeEmptyCgroup(options.cgroupParent)
       await modules.networks.stop()
       await ctx.store.close()

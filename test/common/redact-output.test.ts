@@ -1,5 +1,5 @@
 import test from 'ava'
-import { redactQueries } from '../../src/common/redact.js'
+import { redactQueries, withoutUrlCredentials } from '../../src/common/redact.js'
 import { redactOutput } from '../../src/common/redact-output.js'
 
 test('a query is hidden whatever its parameters are called, and the rest of the message stays', (t) => {
@@ -35,4 +35,28 @@ test('it loses the arguments that may be a password, and keeps programs, words, 
   )
   const plain = 'pg_isready --quiet localhost:5432 /tmp/up2 || wget2 http://127.0.0.1:80/up; echo no database'
   t.is(redacted(['/bin/sh', '-c', plain]), plain)
+})
+
+test('the output of a command loses its secrets, also line by line, encoded, or overlapping', (t) => {
+  const secrets = [
+    { name: 'api', value: 'hunter\n' },
+    { name: 'pem', value: '-----BEGIN KEY-----\r\nTUlJRXZRSUJBREFO\r\n-----END KEY-----\r\n' },
+    { name: 'url', value: 'p@ss/w0rd' },
+    { name: 'tail', value: 'w0rd-and-more' },
+    { name: 'pin', value: '12' },
+  ]
+  const redact = (text: string): string => redactOutput(text, { env: [], secrets, commands: [] })
+  t.is(redact('bad key hunter, exit 12'), 'bad key <api>, exit 12')
+  t.is(redact('cannot parse TUlJRXZRSUJBREFO'), 'cannot parse <pem>')
+  t.is(redact('sent p%40ss%2Fw0rd'), 'sent <url>')
+  t.is(redact('got p@ss/w0rd-and-more.'), 'got <url>.')
+})
+
+test('the records of builds have URLs without their logins and queries', (t) => {
+  for (const [text, expected] of [
+    ['ADD https://a.test/f?sig=abc /f', 'ADD https://a.test/f?... /f'],
+    ['https://ci:p@ss@git.test/a.git?x=1#main', 'https://xxxxx@git.test/a.git?...#main'],
+    ['RUN ls /a?b && wget "http://t0ken@a.test/"', 'RUN ls /a?b && wget "http://xxxxx@a.test/"'],
+  ] as const)
+    t.is(withoutUrlCredentials(text), expected)
 })

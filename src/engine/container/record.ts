@@ -30,6 +30,8 @@ export interface RunState {
   readonly pid: number
   readonly exitCode: number
   readonly oomKilled: boolean
+  /** The OOM killer has acted although the container had not reached its own memory limit. */
+  readonly oomBelowLimit?: boolean
   readonly error: string
   readonly startedAtMs: number
   readonly finishedAtMs: number
@@ -67,6 +69,8 @@ export interface ContainerRecord extends StoredState {
   readonly isReplaceable?: boolean
   /** Variables from secrets, with the files on the task's tmpfs that have their values; absent if there are none. */
   readonly secretEnv?: readonly (SecretVariable & { readonly path: string })[]
+  /** The files on the task's tmpfs that have its secrets; absent if there are none, and in records before 0.10.0. */
+  readonly secretFiles?: readonly { readonly name: string; readonly path: string }[]
   /** The profile of the last run; "" on a host without AppArmor, absent in older records. */
   appArmorProfile?: string
   /** What the devices of the last run add to every process; absent if nothing. */

@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { conflict } from '../../common/index.js'
+import type { NamedValue } from '../../common/redact-output.js'
 import { secretEnvironment } from '../../common/rules/secret-env.js'
 import type { ContainerRecord } from './record.js'
 
@@ -17,4 +18,14 @@ export async function readSecretEnv({ secretEnv = [] }: ContainerRecord): Promis
     variables.push({ ...variable, data })
   }
   return secretEnvironment(variables)
+}
+
+/** Implements `ContainerService.secretValues`. Once the task has ended, its files are gone and there are none. */
+export async function readSecretValues({ secretFiles = [] }: ContainerRecord): Promise<NamedValue[]> {
+  const read = ({ name, path }: (typeof secretFiles)[number]): Promise<NamedValue[]> =>
+    readFile(path, 'utf8').then(
+      (value) => [{ name, value }],
+      (caught: NodeJS.ErrnoException) => (caught.code === 'ENOENT' ? [] : Promise.reject(caught)),
+    )
+  return (await Promise.all(secretFiles.map(read))).flat()
 }

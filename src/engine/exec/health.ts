@@ -1,10 +1,11 @@
 import { goDuration, newHexId, type Timer } from '../../common/index.js'
-import { redactOutput } from '../../common/redact-output.js'
+import { type NamedValue, redactOutput } from '../../common/redact-output.js'
 import type { LiveContainer } from '../../runtime/index.js'
 import type { ContainerState } from '../api-types.js'
 import type { Container } from '../container/container.js'
 import { containerEvent } from '../container/container-events.js'
 import type { ContainerTimers } from '../container/container-timers.js'
+import { readSecretValues } from '../container/secret-env.js'
 import type { EngineContext } from '../context.js'
 import { execError } from '../process/start-error.js'
 import { execProcess } from './exec-process.js'
@@ -98,9 +99,11 @@ export class HealthMonitor {
     const pauses = this.#pauses
     const frozenMs = this.#timers.suspendedMs
     let outcome: { readonly exitCode: number; readonly output: string }
+    let secrets: NamedValue[] = []
     this.#runningProbes++
     try {
       outcome = await this.#run()
+      if (outcome.exitCode > 0) secrets = await readSecretValues(this.container.record)
     } catch (caught) {
       outcome = { exitCode: -1, output: execError(caught, this.plan.command[0] ?? '').message }
     }
@@ -111,7 +114,7 @@ export class HealthMonitor {
     const wasFrozen = this.#timers.suspendedMs - frozenMs >= LONG_FREEZE_MS
     this.#hasIgnoredLastProbe = wasFrozen && outcome.exitCode > 0 && !this.#hasIgnoredLastProbe
     if (this.#hasIgnoredLastProbe) return
-    const input = { env: this.container.record.config.Env ?? [], commands: [this.plan.command] }
+    const input = { env: this.container.record.config.Env ?? [], secrets, commands: [this.plan.command] }
     const redacted = outcome.exitCode > 0 && { redactedOutput: redactOutput(outcome.output, input) }
     const result: ProbeResult = { startMs, endMs: this.ctx.clock.now(), ...outcome, ...redacted }
     const before = this.#state.status

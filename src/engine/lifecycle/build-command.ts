@@ -7,19 +7,28 @@ import { cgroupBelow, defaultSeccompProfile, type LiveContainer } from '../../ru
 import type { HostConfig } from '../api-types.js'
 import { dropUnsupportedLimits } from '../container/unsupported-limits.js'
 import type { EngineContext } from '../context.js'
-import type { BuildCommand, BuildLimits, BuildNetwork, EngineOptions } from '../contract.js'
+import {
+  BUILD_OOM_SCORE_ADJ,
+  type BuildCommand,
+  type BuildCommandExit,
+  type BuildLimits,
+  type BuildNetwork,
+  type EngineOptions,
+} from '../contract.js'
 import { deviceNumber } from '../host-info.js'
 import { staticAddresses } from '../network/endpoints.js'
 import { runtimeProgram } from '../process/oci-runtime.js'
 import { buildCommandError } from '../process/start-error.js'
 import { UndoList } from '../rollback.js'
 import { labelsFor } from '../security/label-options.js'
+import { withoutPreallocation } from '../security/preallocation.js'
 import { parseSecurity } from '../security/security-options.js'
 import { checkMapped, createUserNamespace, type UserNamespace } from '../security/user-namespace.js'
 import { effectiveCapabilities } from '../spec/capabilities.js'
 import { generateSpec } from '../spec/index.js'
 import type { OciMount } from '../spec/mounts.js'
 import { resolveUser } from '../spec/user.js'
+import { deployerBuildsParent, limitDeployerBuilds, sharedLimitHits } from './build-cgroup.js'
 import { allSettled } from './launch.js'
 
 /** BuildKit's name, which users see in their prompts and logs. */
@@ -33,11 +42,15 @@ export async function runBuildCommand(
   ctx: EngineContext,
   command: BuildCommand,
   o: { readonly onOutput: (stream: 'stdout' | 'stderr', data: Uint8Array) => void; readonly signal: AbortSignal },
-): Promise<number> {
+): Promise<BuildCommandExit> {
   o.signal.throwIfAborted()
   const { id, dir, undo } = await createDirectory(ctx)
   try {
     const live = await start(ctx, command, { id, dir, undo })
+    const { cgroupParent } = ctx.options
+    const { limits } = command
+    if (limits) await limitDeployerBuilds(cgroupParent, limits.sharedMemoryBytes)
+    const hitsBefore = limits ? await sharedLimitHits(cgroupParent) : 0
     const kill = (): void => void live.signal(9, { all: true }).catch(() => {}) // it may have just ended
     o.signal.addEventListener('abort', kill)
     try {
@@ -46,9 +59,12 @@ export async function runBuildCommand(
       await live.start()
       if (o.signal.aborted) kill()
       for await (const { stream, data } of output) o.onOutput(stream, data)
-      const { exitCode } = await live.exited
+      const { exitCode, oomKilled, oomBelowLimit } = await live.exited
       o.signal.throwIfAborted()
-      return exitCode
+      if (!oomKilled) return { exitCode }
+      if (!limits) return { exitCode, exhausted: 'host' }
+      if (!oomBelowLimit) return { exitCode, exhausted: 'own' }
+      return { exitCode, exhausted: (await sharedLimitHits(cgroupParent)) > hitsBefore ? 'shared' : 'host' }
     } finally {
       o.signal.removeEventListener('abort', kill)
     }
@@ -126,6 +142,12 @@ function resourcesOf({ memoryBytes, nanoCpus }: BuildLimits): HostConfig {
   )
 }
 
+/** Returns the seccomp profile of a deployer's command. Preallocation would fill the disk between two checks of its limit. */
+function deployerProfile(given: 'default' | 'unconfined' | object, capabilities: readonly string[]): object {
+  if (given === 'unconfined') return withoutPreallocation(null)
+  return withoutPreallocation(given === 'default' ? defaultSeccompProfile(capabilities) : given)
+}
+
 /** Starts the command; with `userns-remap` in a user namespace, as containers. */
 async function start(ctx: EngineContext, command: BuildCommand, place: CommandContext): Promise<LiveContainer> {
   const { users } = ctx.options
@@ -185,10 +207,11 @@ async function startAs(
     bounding: facts.boundingCapabilities,
   })
   const security = parseSecurity({}, options.defaults)
+  const profile = command.limits ? deployerProfile(security.seccomp, capabilities) : security.seccomp
   const [sandbox, accounts, seccomp, apparmor, runtime] = await allSettled([
     createSandbox(ctx, { ...command, stack: command.limits?.stack }, place, users?.path),
     ctx.accounts.get(command.rootfs),
-    ctx.seccomp.filter(security.seccomp, capabilities),
+    ctx.seccomp.filter(profile, capabilities),
     ctx.apparmor.profileFor('', false),
     runtimeProgram(options.defaultRuntime, options),
   ])
@@ -196,7 +219,8 @@ async function startAs(
   const labels = labelsFor(ctx, { SecurityOpt: command.mounts.length > 0 ? ['label=disable'] : [] })
   const files = { hosts: join(dir, 'hosts'), hostname: join(dir, 'hostname'), resolvConf: join(dir, 'resolv.conf') }
   await ctx.selinux.relabel(Object.values(files), labels.mount, false)
-  const cgroup = cgroupBelow(command.cgroupParent || options.cgroupParent, id)
+  const parent = command.limits ? deployerBuildsParent(options.cgroupParent) : options.cgroupParent
+  const cgroup = cgroupBelow(command.cgroupParent || parent, id)
   const [path, ...args] = command.args
   const user = resolveUser({ user: command.user, groupAdd: [], ...accounts })
   if (users) checkMapped(users, user)
@@ -207,6 +231,7 @@ async function startAs(
     host: {
       ...(command.limits && resourcesOf(command.limits)),
       ...(command.shmBytes ? { ShmSize: command.shmBytes } : {}),
+      OomScoreAdj: BUILD_OOM_SCORE_ADJ,
       PidsLimit: options.reservation?.pidsLimit ?? null,
       Ulimits: command.ulimits.map((u) => ({ Name: u.name, Soft: u.soft, Hard: u.hard })),
     },
@@ -240,9 +265,9 @@ async function startAs(
   })
   const mounts = [...(spec.mounts as OciMount[]), ...(command.mounts as OciMount[])]
   spec.mounts = users ? await Promise.all(mounts.map((m) => mountFor(m, users, options.execRoot))) : mounts
-  if (runtime && security.seccomp !== 'unconfined') {
+  if (runtime && profile !== 'unconfined') {
     const linux = spec.linux as Record<string, unknown>
-    linux.seccomp = security.seccomp === 'default' ? defaultSeccompProfile(capabilities) : security.seccomp
+    linux.seccomp = profile === 'default' ? defaultSeccompProfile(capabilities) : profile
   }
   undo.add('shim', () => ctx.runtime.delete(id))
   return ctx.runtime.create({

@@ -153,6 +153,7 @@ export async function createContainer(
       labels,
       ...(options.isReplaceable ? { isReplaceable: true } : {}),
       ...(options.secretEnv?.length ? { secretEnv: options.secretEnv } : {}),
+      ...(options.secretFiles?.length ? { secretFiles: options.secretFiles } : {}),
       ...inherited?.state,
       ...(inherited?.state.hasBeenStartedBefore ? { status: 'exited' } : {}),
     }

@@ -36,6 +36,7 @@ export async function runInTask<T>(
     .list()
     .find((c) => c.state.status === 'running' && taskIds.includes(c.config.Labels?.[TASK_LABEL] ?? ''))
   if (!container) throw conflict('noRunningTask', 'the command needs a running task: start the service')
+  const secrets = await containers.secretValues(container.id)
   const execId = await containers.execCreate(container.id, {
     ...{ cmd: command, env, user: '', workingDir: '', tty: false, privileged: false, detachKeys: '' },
     ...{ attachStdin: stdin !== undefined, attachStdout: true, attachStderr: true },
@@ -55,7 +56,7 @@ export async function runInTask<T>(
   const checkStatus = (): void => {
     const { exitCode } = containers.execInspect(execId)
     if (exitCode === 0) return
-    const input = { env: [...(container.config.Env ?? []), ...env], commands: [command] }
+    const input = { env: [...(container.config.Env ?? []), ...env], secrets, commands: [command] }
     const last = printable(failureText(redactOutput(stderr, input)), MESSAGE_CHARS_MAX)
     const how = exitCode === null ? 'was interrupted' : `exited with status ${exitCode}`
     const hint = exitCode === STATUS_SIGPIPE ? SIGPIPE_HINT : ''

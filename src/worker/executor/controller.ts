@@ -243,9 +243,10 @@ export class ContainerController implements TaskController {
       ...variable,
       path: mounts[index]!.source,
     }))
+    const secretFiles = spec.secrets.map(({ secretName }, index) => ({ name: secretName, path: mounts[index]!.source }))
     return {
       body: withSharedNamespaces(this.engine.containers, containerBody(this.#task, spec, mounts), this.#composeOptions),
-      options: { name: taskName(this.#task), isReplaceable: true, secretEnv },
+      options: { name: taskName(this.#task), isReplaceable: true, secretEnv, secretFiles },
     }
   }
 
@@ -446,8 +447,8 @@ export class ContainerController implements TaskController {
     // The start of a task's container is not fsynced, so a power failure can leave it "created".
     if (state?.isInterrupted || state?.status === 'created')
       return { exitCode, message: 'its host or daemon went down', isInterrupted: true }
-    const oomKilled = state?.oomKilled ?? false
-    const oom = oomMessage({ oomKilled, exitCode }, Number(this.#task.spec?.resources?.limits?.memoryBytes ?? 0))
+    const limitBytes = Number(this.#task.spec?.resources?.limits?.memoryBytes ?? 0)
+    const oom = state ? oomMessage({ ...state, exitCode }, limitBytes) : ''
     return { exitCode, message: oom || error || (exitCode === 0 ? '' : `task: non-zero exit (${exitCode})`) }
   }
 

@@ -44,7 +44,8 @@ export async function runInitContainers(
     const attachment = await containers.attach(id, streams)
     try {
       const env = containers.get(id).config.Env ?? []
-      const output = lastLine(attachment.output, { env, commands: [hook.command] })
+      const secrets = await containers.secretValues(id)
+      const output = lastLine(attachment.output, { env, secrets, commands: [hook.command] })
       await start(id)
       const { exitCode } = await containers.wait(id, 'not-running', signal)
       if (exitCode !== 0) throw hookFailed(`pre_start[${index}]`, exitCode, await output)
@@ -107,6 +108,7 @@ export async function execHooks(
   key: 'post_start' | 'pre_stop',
   hooks: readonly LifecycleHook[],
 ): Promise<void> {
+  const secrets = await containers.secretValues(containerId)
   for (const [index, { command, env, user, workingDir, privileged }] of hooks.entries()) {
     const terminal = { tty: false, detachKeys: '' }
     const streams = { attachStdin: false, attachStdout: true, attachStderr: true }
@@ -116,7 +118,7 @@ export async function execHooks(
       throw unavailable('hookFailed', `failed to run ${key}[${index}]: ${error.message}`)
     }))!
     try {
-      const input = { env: [...(containers.get(containerId).config.Env ?? []), ...env], commands: [command] }
+      const input = { env: [...(containers.get(containerId).config.Env ?? []), ...env], secrets, commands: [command] }
       const output = await unlessAborted(lastLine(attachment.output, input), signal)
       const { exitCode } = containers.execInspect(execId)
       if (exitCode !== 0) throw hookFailed(`${key}[${index}]`, exitCode, output)

@@ -1,4 +1,7 @@
 // What a container's process is given, on the real shim, layers and networks.
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { until } from '../../support/until.js'
 import { lab, nothingIsLeft, rm, run, runToEnd, sh, started, trapping } from '../support/containers.js'
 
 run('what cannot be run is reported in docker words with 127 and 126, and leaves nothing running', async (t) => {
@@ -72,6 +75,20 @@ run('the memory limit kills, and the record says so', async (t) => {
   const { exitCode } = await lab.call('waited', w)
   t.not(exitCode, 0)
   t.true((await lab.call('get', id)).state.oomKilled)
+  await rm(id)
+})
+
+run("messages quote a failed health check without the task's secrets", async (t) => {
+  const path = join(lab.root, 'secret')
+  writeFileSync(path, 'k3y-0f-the-api\n')
+  const body = sh('sleep 1d', {
+    Healthcheck: { Test: ['CMD-SHELL', 'echo bad key $(cat /key); exit 1'], Interval: 5e7, Retries: 1 },
+    HostConfig: { Mounts: [{ Type: 'bind', Source: path, Target: '/key' }] },
+  })
+  const { id } = await lab.call('create', body, { name: '', secretFiles: [{ name: 'api', path }] })
+  await lab.call('start', id)
+  const check = await until('the check has run', async () => (await lab.call('get', id)).state.health?.log[0])
+  t.like(check, { output: 'bad key k3y-0f-the-api\n', redactedOutput: 'bad key <api>\n' })
   await rm(id)
 })
 

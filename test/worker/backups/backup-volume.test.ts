@@ -34,6 +34,7 @@ function setUp(t: ExecutionContext) {
   }
   const containers = {
     list: () => all,
+    secretValues: async () => [],
     execCreate: async () => 'exec',
     execStart: async () => ({ output: new PassThrough({ objectMode: true }), close: () => {} }),
     execKill: async () => void calls.push('kill'),

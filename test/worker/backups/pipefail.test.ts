@@ -12,6 +12,7 @@ function image(has: { pipefailInSh: boolean; bash: boolean }): ContainerService 
     list: () => [
       { id: 'c', name: 'db', state: { status: 'running' }, config: { Labels: { 'com.docker.swarm.task.id': 't' } } },
     ],
+    secretValues: async () => [],
     execCreate: async (_: string, { cmd: [program, ...args] }: { cmd: string[] }) => {
       const isRefused = program === 'bash' ? !has.bash : !has.pipefailInSh && args.join().includes('pipefail')
       exitCode = isRefused ? 2 : spawnSync('bash', args).status

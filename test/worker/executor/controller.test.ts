@@ -210,6 +210,7 @@ test("containers get the network policy of the task's stack before they start, a
         get: () => container,
         create: async () => ({ id: 'init' }),
         attach: async () => ({ output: nothing(), close() {} }),
+        secretValues: async () => [],
         start: async (id: string) => calls.push(`start ${id}`),
         wait: async () => ({ exitCode: 0 }),
       },

@@ -140,6 +140,9 @@ export class Containers implements Partial<ContainerService> {
     })
   }
 
+  /** Programs print nothing, so there are no values to replace. */
+  secretValues: ContainerService['secretValues'] = async () => []
+
   /** Programs print nothing, and ignore their input. */
   async attach(reference: string, { stdin }: { readonly stdin: boolean }): Promise<Attachment> {
     const { config } = this.#find(reference).record
