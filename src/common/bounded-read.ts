@@ -61,3 +61,15 @@ export async function readStreamBounded(from: AsyncIterable<unknown>, bytesMax: 
   }
   return Buffer.concat(parts)
 }
+
+/** Reads the first `bytesMax` bytes of a stream, and closes it. */
+export async function readStreamStart(from: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Buffer> {
+  const parts: Uint8Array[] = []
+  let total = 0
+  for await (const chunk of from) {
+    parts.push(chunk)
+    total += chunk.length
+    if (total >= bytesMax) break
+  }
+  return Buffer.concat(parts, Math.min(total, bytesMax))
+}

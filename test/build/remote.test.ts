@@ -20,3 +20,11 @@ test('a download ends at its limit, whether the server sends the size or not', a
   for (const path of ['/told', '/untold'])
     await t.throwsAsync(get(path), { message: /is larger than 10 bytes, the download limit/ })
 })
+
+test('only the beginning of an error page is read, although it never ends', async (t) => {
+  const server = createServer((_, response) => void response.writeHead(500).write('x'.repeat(4096)))
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  t.teardown(() => server.close().closeAllConnections())
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
+  await t.throwsAsync(getRemote(url, new AbortController().signal), { message: /status 500 [\w ]+: x{1000}$/ })
+})

@@ -1,5 +1,6 @@
 import { basename } from 'node:path'
 import { pipeline, Readable, Transform } from 'node:stream'
+import { readStreamStart } from '../../common/bounded-read.js'
 import { connectionFailure, type ErrorKind, ShoalError } from '../../common/index.js'
 import type { DownloadProxy } from './download-proxy.js'
 
@@ -32,8 +33,8 @@ const KINDS: Readonly<Record<number, ErrorKind>> = {
   403: 'forbidden',
   404: 'notFound',
 }
-/** How much of an error's body is quoted in the message, in characters. */
-const REASON_LENGTH_MAX = 1000
+/** How much of an error's body is read, and quoted in the message. */
+const REASON_BYTES_MAX = 1000
 
 /** The largest download, in bytes. A layer may be as large. */
 const REMOTE_BYTES_MAX = 256 * 2 ** 30
@@ -59,7 +60,7 @@ export async function getRemote(
   }
   const isUnchanged = response.status === 304 && Object.keys(headers).length > 0
   if (!isUnchanged && (!response.ok || !response.body)) {
-    const reason = (await response.text()).trim().slice(0, REASON_LENGTH_MAX)
+    const reason = response.body ? String(await readStreamStart(response.body, REASON_BYTES_MAX)).trim() : ''
     throw new ShoalError(
       KINDS[response.status] ?? 'internal',
       'downloadFailed',

@@ -5,7 +5,14 @@ import type { Descriptor, Digest } from '../contract.js'
 import { registryErrorsOf, statusOf } from './errors.js'
 import { MANIFEST_ACCEPT, type Manifest, type ManifestIndex, mediaTypeOf, parseManifest } from './media-types.js'
 import { type RetryPolicy, withRetry } from './retry.js'
-import { headerOf, type RegistryRequest, type RegistryResponse, readBody, type Transport } from './transport.js'
+import {
+  headerOf,
+  pageReader,
+  type RegistryRequest,
+  type RegistryResponse,
+  readBody,
+  type Transport,
+} from './transport.js'
 import { Upload, type UploadOptions } from './upload.js'
 
 /** The largest manifest, in bytes. distribution-spec asks registries to accept up to 4 MiB. */
@@ -13,6 +20,8 @@ const MANIFEST_BYTES_MAX = 4 * 1024 * 1024
 /** The largest configuration, in bytes. It contains the history of the build, and docker has the same limit. */
 const CONFIG_BYTES_MAX = 16 * 1024 * 1024
 const TAG_PAGES_MAX = 1000
+/** The size of all pages of a list of tags together. */
+const TAGS_BYTES_MAX = 16 * 1024 * 1024
 
 /** A manifest from a registry, with its exact bytes. */
 export interface FetchedManifest {
@@ -252,6 +261,7 @@ export class Repository {
 
   async tags(signal?: AbortSignal): Promise<string[]> {
     const tags: string[] = []
+    const readPage = pageReader(TAGS_BYTES_MAX)
     let path: string | null = `/v2/${this.path}/tags/list`
     for (let page = 0; path !== null && page < TAG_PAGES_MAX; page++) {
       const at: string = path
@@ -262,8 +272,8 @@ export class Repository {
         scope: this.#pull,
         ...(signal && { signal }),
       })
-      const doc = JSON.parse((await readBody(r.body, MANIFEST_BYTES_MAX)).toString('utf8')) as { tags?: unknown }
-      if (Array.isArray(doc.tags)) tags.push(...doc.tags.filter((t) => typeof t === 'string'))
+      const doc = JSON.parse((await readPage(r.body)).toString('utf8')) as { tags?: unknown }
+      if (Array.isArray(doc.tags)) for (const tag of doc.tags) if (typeof tag === 'string') tags.push(tag)
       const next: string | undefined = /<([^>]+)>\s*;\s*rel="?next"?/.exec(headerOf(r, 'link') ?? '')?.[1]
       path = next ? this.transport.place(next, r.url) : null
     }

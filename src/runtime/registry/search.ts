@@ -1,7 +1,7 @@
 import { ShoalError } from '../../common/index.js'
 import type { SearchResult } from '../contract.js'
 import { statusOf } from './errors.js'
-import { readBody, type Transport } from './transport.js'
+import { pageReader, readBody, type Transport } from './transport.js'
 
 const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
 /** The number of names in one page of a catalogue, and the most pages that are read. */
@@ -63,6 +63,7 @@ const resultOf = (r: Record<string, unknown>): SearchResult => ({
 
 async function catalogue(transport: Transport): Promise<string[]> {
   const names: string[] = []
+  const readPage = pageReader(RESPONSE_BYTES_MAX)
   for (let page = 0; page < CATALOGUE_PAGES_MAX; page++) {
     const after = names.length > 0 ? `&last=${encodeURIComponent(names.at(-1)!)}` : ''
     const r = await transport.send({
@@ -71,9 +72,9 @@ async function catalogue(transport: Transport): Promise<string[]> {
       expect: [200],
       scope: 'registry:catalog:*',
     })
-    const doc = JSON.parse((await readBody(r.body, RESPONSE_BYTES_MAX)).toString('utf8')) as { repositories?: unknown }
+    const doc = JSON.parse((await readPage(r.body)).toString('utf8')) as { repositories?: unknown }
     const some = Array.isArray(doc.repositories) ? doc.repositories.filter((n) => typeof n === 'string') : []
-    names.push(...some)
+    for (const name of some) names.push(name)
     if (some.length < CATALOGUE_PAGE) break
   }
   return names

@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import type { Readable } from 'node:stream'
 import { type Dispatcher, request } from 'undici'
+import { readStreamStart } from '../../common/bounded-read.js'
 import {
   connectionFailure,
   DOCKER_VERSION,
@@ -83,16 +84,18 @@ export const headerOf = (r: Pick<RegistryResponse, 'headers'>, name: string): st
  *
  * @throws invalid `bodyTooLarge` beyond `limit` bytes, after which the connection is closed
  */
-export async function readBody(body: AsyncIterable<Uint8Array>, limit: number): Promise<Buffer> {
-  const chunks: Uint8Array[] = []
-  let size = 0
-  for await (const chunk of body) {
-    size += chunk.length
-    if (size > limit)
+export const readBody = (body: AsyncIterable<Uint8Array>, limit: number): Promise<Buffer> => pageReader(limit)(body)
+
+/** Returns a function that reads the pages of one list, which may have `limit` bytes together. It throws as `readBody` does. */
+export function pageReader(limit: number): (body: AsyncIterable<Uint8Array>) => Promise<Buffer> {
+  let bytesLeft = limit
+  return async (body) => {
+    const page = await readStreamStart(body, bytesLeft + 1)
+    bytesLeft -= page.length
+    if (bytesLeft < 0)
       throw new ShoalError('invalid', 'bodyTooLarge', `the registry's response is longer than ${limit} bytes`)
-    chunks.push(chunk)
+    return page
   }
-  return Buffer.concat(chunks)
 }
 
 /**

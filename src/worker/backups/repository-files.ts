@@ -2,9 +2,13 @@ import { hash } from 'node:crypto'
 import { lstat, mkdir, readdir, readFile, realpath, rename, stat, statfs } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import type { BackupRepository } from '#proto'
+import { readStreamStart } from '../../common/bounded-read.js'
 import { conflict, type ShoalError, unavailable } from '../../common/index.js'
 import { writeDurable } from '../../common/state-files.js'
 import { PACK_BYTES_MAX } from './options.js'
+
+/** How much is read of an S3 response that is not a file, such as an error. */
+const S3_MESSAGE_BYTES_MAX = 64 * 1024
 
 /** A file in a listing. */
 export interface StoredFile {
@@ -165,14 +169,9 @@ class S3Files implements RepositoryFiles {
       ...(this.#region && { region: this.#region }),
     }).sign()
     const response = await request(url, { method, headers: Object.fromEntries(headers), body, signal: this.signal })
-    const chunks: Buffer[] = []
-    let bytes = 0
-    for await (const chunk of response.body as AsyncIterable<Buffer>) {
-      bytes += chunk.length
-      if (bytes > PACK_BYTES_MAX) throw notResticFile(url.href)
-      chunks.push(chunk)
-    }
-    const content = Buffer.concat(chunks)
+    const isFile = response.statusCode < 300 && method === 'GET'
+    const content = await readStreamStart(response.body, isFile ? PACK_BYTES_MAX + 1 : S3_MESSAGE_BYTES_MAX)
+    if (content.length > PACK_BYTES_MAX) throw notResticFile(url.href)
     if (response.statusCode < 300) return content
     const field = (name: string): string | undefined => new RegExp(`<${name}>([\\w-]+)<`).exec(content.toString())?.[1]
     if (field('Code') === 'NoSuchKey' && method !== 'PUT') return null
