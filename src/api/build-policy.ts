@@ -5,11 +5,12 @@ import { diskUsageAt } from '../common/disk-usage.js'
 import { conflict, forbidden, isStackPattern } from '../common/index.js'
 import { printable } from '../common/printable.js'
 import { stackImagePrefix } from '../common/rules/stack-image.js'
+import { resolveDeployerImage } from './access/images.js'
 import type { Scope } from './access/index.js'
 import { spareBytes } from './archive-limit.js'
 import type { ApiModules } from './contract.js'
 
-/** The part of the manager's memory, and of its spare disk space, that a build may use. */
+/** The part of the manager's memory that deployers' builds share, and of its spare disk space that each may use. */
 const HOST_SHARE = 0.5
 
 /** Describes the user of a request to the builder. Undefined for an admin. */
@@ -23,9 +24,10 @@ export function deployerOf(m: ApiModules, scope: Scope | null): Deployer | undef
   }
 }
 
-async function policyOf({ cluster, facts }: ApiModules, scope: Scope, stack: string): Promise<BuildPolicy> {
+async function policyOf(m: ApiModules, scope: Scope, stack: string): Promise<BuildPolicy> {
+  const { cluster, facts } = m
   if (!scope.deploys(stack) || isStackPattern(stack)) throw scope.refusal(`an image of stack ${printable(stack, 100)}`)
-  const { quotas, stackPolicy } = cluster.features()
+  const { quotas } = cluster.features()
   const quota = await quotas.limitsOnNode(stack, cluster.state().nodeId)
   const otherwise = `build elsewhere and "shoal load" the image as ${stackImagePrefix(stack)}/NAME`
   if (!quota)
@@ -40,13 +42,13 @@ async function policyOf({ cluster, facts }: ApiModules, scope: Scope, stack: str
   if (diskBytes === 0)
     throw conflict('diskLimit', `manager ${facts.name} has no disk space for a build: ask an admin to free some`)
   const hostBytes = Math.floor(HOST_SHARE * (facts.resources?.memoryBytes ?? totalmem()))
-  const grants = (await stackPolicy.allowlists(stack)).flatMap((list) => list.grants)
   return {
     stack,
     // For a container, 0 would mean no limit.
     memoryBytes: Math.max(1, Math.min(hostBytes, quota.memoryBytes)),
+    sharedMemoryBytes: hostBytes,
     nanoCpus: Number.isFinite(quota.nanoCpus) ? Math.max(1e7, quota.nanoCpus) : 0,
     diskBytes,
-    grantedImages: grants.flatMap(({ kind, value }) => (kind === 'image' ? value : [])),
+    resolveImage: (reference) => resolveDeployerImage(m, { stack, reference }, null),
   }
 }

@@ -15,15 +15,17 @@ test("a build gets the stack's quota and grants, and at most half of the manager
   const api = await ManagerApi.start(at)
   t.teardown(() => api.close().then(() => lab.close()))
   const facts = { name: 'm1', dataRoot: tmpdir(), resources: { memoryBytes: 8 * 2 ** 30 } }
+  const engine = { images: { identify: async (name: string) => (name === 'base' ? { project: 'bank' } : null) } }
   const policyOf = (stack: string) => {
     const cluster = { features: () => at.manager.features, state: () => ({ nodeId: at.identity.nodeId }) }
     const caller = Caller.create({ user: 'ci', role: UserRole.DEPLOYER, stacks: ['shop', 'pr-*'] })
-    return deployerOf({ cluster, facts } as unknown as ApiModules, new Scope(caller, () => null as never))!.policyOf(
-      stack,
-    )
+    return deployerOf(
+      { cluster, facts, engine } as unknown as ApiModules,
+      new Scope(caller, () => null as never),
+    )!.policyOf(stack)
   }
   const plain = await policyOf('shop')
-  t.like(plain, { stack: 'shop', memoryBytes: 4 * 2 ** 30, nanoCpus: 0, grantedImages: [] })
+  t.like(plain, { stack: 'shop', memoryBytes: 4 * 2 ** 30, sharedMemoryBytes: 4 * 2 ** 30, nanoCpus: 0 })
   t.true(plain.diskBytes > 0 && plain.diskBytes < 0.6 * (await diskUsageAt(tmpdir())).availableBytes)
   for (const stack of ['bank', 'pr-*']) await t.throwsAsync(policyOf(stack), { code: 'outsideStacks' })
 
@@ -32,8 +34,12 @@ test("a build gets the stack's quota and grants, and at most half of the manager
   t.like(await policyOf('pr-1'), {
     memoryBytes: 2 ** 30,
     nanoCpus: 5e8,
-    grantedImages: ['docker.io/library/base:latest'],
+    sharedMemoryBytes: 4 * 2 ** 30,
   })
+  await api.root.ok('POST', '/shoal/stacks/bank/grants', { Add: [{ Kind: 'port', Value: '80' }] })
+  t.is(await (await policyOf('pr-1')).resolveImage('base'), 'base')
+  await t.throwsAsync(plain.resolveImage('base'), { message: /stack allow shop --image/ })
+  t.is(await plain.resolveImage('abc123'), 'abc123:latest')
 
   const { Spec, Version, ID } = await api.root.ok('GET', `/nodes/${at.identity.nodeId}`)
   const label = (Labels: object, version: number) =>

@@ -53,7 +53,7 @@ const file = (kind: 'Secret' | 'Config', name: string): Parts => {
 const ROOT_OF_HOST = { DriverConfig: { Name: 'local', Options: { type: 'none', o: 'bind', device: '/' } } }
 /** The reasons for settings that give no privileges. A stored service may keep those. */
 const CONFLICT =
-  /\]: (domain|the name) \S+ belongs to another stack|another stack on this network|(Aliases|Hostname): .* belongs to another stack|that other stacks use|is outside the stack/
+  /\]: (domain|the name) \S+ belongs to another stack|another stack on this network|(Aliases|Hostname): .* belongs to another stack|that other stacks use|is outside the stack|\]: (domain \S+ is|backups to target \S+ are) not granted/
 const BACKUP = { 'shoal.backup': '@daily' }
 
 /** The field that the message names, the setting, and the grant that allows it. */

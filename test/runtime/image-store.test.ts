@@ -373,6 +373,17 @@ test('images are found by name, id and unique beginnings', async (t) => {
   await t.throwsAsync(host.images.tag('nothing', 'y'), { message: 'No such image: nothing:latest' })
 })
 
+test("a digest stands for a stack's image only under a stack's name", async (t) => {
+  const { images } = await newHost(t)
+  const config = { architecture: 'amd64', os: 'linux', rootfs: { type: 'layers', diff_ids: [] } } as const
+  const name = 'stack.shoal/bank/api:1'
+  const { manifest } = await installBuilt(images.store, { layers: [], names: [name], config: () => config })
+  t.truthy(await images.share.find(`${name}@${manifest!.digest}`))
+  t.is(await images.share.find(`nginx@${manifest!.digest}`), null)
+  await images.tag(name, 'shared')
+  t.truthy(await images.share.find(`nginx@${manifest!.digest}`))
+})
+
 test('other nodes learn when a name was last given, also by a build that has changed nothing', async (t) => {
   const { images } = await newHost(t)
   const config = { architecture: 'amd64', os: 'linux', rootfs: { type: 'layers', diff_ids: [] } } as const

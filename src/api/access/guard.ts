@@ -30,12 +30,18 @@ const routeOf = (request: FastifyRequest): string => `${request.method} ${reques
 const ruleOf = (request: FastifyRequest): RouteRule => ROUTE_TABLE.get(routeOf(request)) ?? ADMIN_RULE
 const pathOf = (request: FastifyRequest): string => request.url.split('?')[0]!.slice(0, 200)
 
-const BUILD_ROUTES = /^(POST \/(build|images\/\*)|GET \/images\/(\*|get))$/
+const IMAGE_ROUTES = /^(POST \/images\/\*|GET \/images\/(\*|get))$/
 
-const remedyOf = (request: FastifyRequest): string =>
-  request.caller?.role === UserRole.DEPLOYER && BUILD_ROUTES.test(routeOf(request))
-    ? `: name the image ${STACK_IMAGE_DOMAIN}/STACK/NAME, and build it with BuildKit, as "shoal build" does, or send it with "docker save IMAGE | shoal --context NAME load"`
+/** Tells a deployer how its image gets into the cluster. */
+function remedyOf(request: FastifyRequest): string {
+  if (request.caller?.role !== UserRole.DEPLOYER) return ''
+  const name = `name the image ${STACK_IMAGE_DOMAIN}/STACK/NAME`
+  if (routeOf(request) === 'POST /build')
+    return `: ${name}, and build it with BuildKit. Leave out DOCKER_BUILDKIT=0 and the flags of the classic builder, such as --memory`
+  return IMAGE_ROUTES.test(routeOf(request))
+    ? `: ${name}, and build it without --push, or send it with "docker save IMAGE | shoal --context NAME load"`
     : ''
+}
 
 /** Guards all routes that are registered after this. */
 export function guardAccess(app: FastifyInstance, modules: ApiModules, connections: Connections): void {
@@ -101,12 +107,12 @@ async function checkTarget(directory: UserDirectory, context: TargetContext): Pr
   if (!target) return
   if (context.role === UserRole.VIEWER)
     try {
-      return target(context)
+      return await target(context)
     } catch (e) {
       if (!isKind(e, 'notFound') && !isKind(e, 'forbidden')) throw e
     }
   await directory.catchUp()
-  target(context)
+  await target(context)
 }
 
 const addressOf = (request: FastifyRequest, credential: Credential): string =>

@@ -4,7 +4,7 @@
 import type { FastifyRequest } from 'fastify'
 import type { UserRole } from '#proto'
 import { forbidden, isKind, isStackPattern, notFound } from '../../common/index.js'
-import { stackOfImage } from '../../common/rules/stack-image.js'
+import { mayBeImageId, stackOfImage, unambiguousImageName } from '../../common/rules/stack-image.js'
 import type { ContainerView } from '../../engine/index.js'
 import {
   authorizeAdoption,
@@ -24,6 +24,7 @@ import {
 } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { bool, list, type Query, text } from '../query.js'
+import { resolveDeployerImage } from './images.js'
 import type { Scope, SharedKind } from './scope.js'
 
 export interface TargetContext {
@@ -38,7 +39,7 @@ export interface TargetContext {
  * A check that the user may act on a request's object. @throws forbidden if the object is outside the user's stacks,
  * notFound if there is none
  */
-export type Target = (context: TargetContext) => void
+export type Target = (context: TargetContext) => void | Promise<void>
 
 const paramsOf = (request: FastifyRequest) => request.params as { id: string; name: string }
 
@@ -59,7 +60,7 @@ export const objectInPath =
     pin(request, object.id)
   }
 
-/** The same for a read, which a shared object allows too. */
+/** The network, secret or config in the path of a read, which a grant allows too. */
 export const sharedInPath =
   (kind: SharedKind): Target =>
   ({ request, scope }) => {
@@ -83,8 +84,21 @@ export const stackInPath: Target = ({ request, scope, role }) => {
 
 /** Checks the stack of the image in the path, since the digest of another stack's image would be enough to run it. */
 export const imageInPath: Target = ({ request, scope, role }) => {
-  const stack = stackOfImage((request.params as { '*': string })['*'])
+  const params = request.params as { '*': string }
+  params['*'] = params['*'].replace(/^[^/]+(?=\/json$)/, unambiguousImageName)
+  if (mayBeImageId(params['*'])) requireAdmin(scope.caller, 'look up an image by its ID')
+  const stack = stackOfImage(params['*'])
   if (stack !== null) scope.require(role, stack, `an image of stack ${stack}`)
+}
+
+/** The stack in the path, and the image in the parameter `reference`. */
+export const imageInQuery: Target = async (context) => {
+  await stackInPath(context)
+  const { modules, request, scope } = context
+  const given = text(request.query as Query, 'reference')
+  if (given === '') return
+  const use = { stack: paramsOf(request).name, reference: given }
+  request.query = { ...(request.query as Query), reference: await resolveDeployerImage(modules, use, scope.caller) }
 }
 
 export const ownVolumeInPath: Target = ({ request, scope }) =>
@@ -214,7 +228,7 @@ export const usageInQuery: Target = (context) => {
     throw context.scope.refusal('the usage of a whole node')
   const domain = text(context.request.query as Query, 'domain').toLowerCase()
   if (domain !== '' && !context.scope.seesDomain(domain)) throw context.scope.refusal(`domain ${domain}`)
-  serviceInQuery(context)
+  return serviceInQuery(context)
 }
 
 /** The container of a task, on any node. Other containers are for admins. */

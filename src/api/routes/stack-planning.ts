@@ -5,7 +5,6 @@ import { ServiceSpec } from '#proto'
 import { invalid, isKind, STACK_LABEL } from '../../common/index.js'
 import { digestIn } from '../../common/rules/backup-images.js'
 import { type ImageMigrationsJson, migrationRules } from '../../common/rules/migration-files.js'
-import { stackOfImage } from '../../common/rules/stack-image.js'
 import { checkConstraint, matchesConstraints, quotaConstraintsOf } from '../../manager/index.js'
 import type { Image } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
@@ -66,14 +65,11 @@ export function registerStackPlanning(app: FastifyInstance, m: ApiModules): void
   })
 }
 
-/** Returns the image that a request names. @throws unless this is a manager, and the stack may use the image */
+/** Returns the image that a request names. The route table has checked it. @throws unless this is a manager */
 function imageReference(m: ApiModules, request: FastifyRequest<StackRoute>): string {
   m.cluster.control() // throws the explanation if this node is no manager
-  const stack = request.params.name
   const reference = text(request.query as Query, 'reference')
   if (reference === '') throw invalid('noReference', 'name the image with ?reference=')
-  if (request.scope && (stackOfImage(reference) ?? stack) !== stack)
-    throw invalid('otherStack', `image ${reference} belongs to another stack`)
   return reference
 }
 

@@ -18,3 +18,10 @@ export function stackOfImage(reference: string): string | null {
 
 /** The error of a deployer's lookup of an image that was built for another stack. The command recognizes it. */
 export const foreignImageMessage = (name: string): string => `image ${name} belongs to another stack`
+
+/** Whether an engine may take a reference for an image's ID, or for the beginning of one. */
+export const mayBeImageId = (reference: string): boolean => /^(?:sha256:|[0-9a-f]{1,64}$)/.test(reference)
+
+/** Gives a name of hexadecimal digits, such as `db`, its default tag. An engine then finds the image by that name only. */
+export const unambiguousImageName = (reference: string): string =>
+  /^[0-9a-f]{1,63}$/.test(reference) ? `${reference}:latest` : reference

@@ -1,5 +1,6 @@
 // Checks the labels that a deployer sets.
 
+import type { ServiceSpec } from '#proto'
 import { ShoalError, STACK_LABEL } from '../../common/index.js'
 import {
   AUTH_LABEL,
@@ -16,7 +17,7 @@ import type { Labels } from '../../common/rules/labels.js'
 import { matchesStack } from '../../common/rules/stack-pattern.js'
 import { normalName, storedDomainLabels } from '../gateway/labels.js'
 import { scopedName } from '../gateway/route-files.js'
-import { stackOf } from '../objects/index.js'
+import { equal, stackOf } from '../objects/index.js'
 import { AVOID_LABEL, WITH_LABEL } from '../placement/placement-labels.js'
 import type { ReadView } from '../store/index.js'
 import type { ServiceContext } from './context.js'
@@ -62,23 +63,68 @@ function checkLabel(key: string, value: string, { stack }: StackScope): Denial[]
   return label.role === 'admin' ? denied(ADMIN_ONLY) : []
 }
 
-function checkDomains(value: string, { scope }: ServiceContext): Denial[] {
-  return labelEntries(value).flatMap((entry) =>
-    checkDomain(normalName(entry.split(/[/:]/)[0]!), scope, /\/[^:]*/.exec(entry)?.[0]),
-  )
+/** A service keeps the domains that an admin has given it without a grant, as long as its domain labels stay as they are. */
+function checkDomains(value: string, context: ServiceContext): Denial[] {
+  const { scope } = context
+  return labelEntries(value).flatMap((entry) => {
+    const name = domainIn(entry)
+    const denials = checkDomain(name, scope, /\/[^:]*/.exec(entry)?.[0])
+    if (coveringGrants(name, scope).length > 0) return denials
+    return keepsDomainLabels(context) ? [] : asConflicts(DOMAIN_CHANGE, denials)
+  })
 }
+
+/** Checks the domains that an update takes from a service. That needs their grants too. */
+export function checkRemovedDomains({ scope, spec, name }: ServiceContext): Finding[] {
+  const kept = domainsOf(spec)
+  return domainsOf(storedSpec(scope, name))
+    .filter((domain) => !kept.includes(domain) && coveringGrants(domain, scope).length === 0)
+    .flatMap((domain) =>
+      needsGrant('domain', domain, `domain ${shown(domain)} is not granted, so its labels cannot change`),
+    )
+    .flatMap((denial) => at(DOMAIN_LABEL, asConflicts(DOMAIN_CHANGE, [denial])))
+}
+
+/** The conflict of a change of domain labels. A stored service never has it. */
+const DOMAIN_CHANGE = 'domain labels'
+
+const domainIn = (entry: string): string => normalName(entry.split(/[/:]/)[0]!)
+
+/** Returns the domain labels of a service, and those of its containers. */
+const domainLabelsOf = (spec: ServiceSpec | null): Labels[] =>
+  [spec?.annotations?.labels, spec?.task?.container?.labels].map((labels = {}) =>
+    Object.fromEntries(Object.entries(labels).filter(([key]) => `${key}.`.startsWith(`${DOMAIN_LABEL}.`))),
+  )
+
+const domainsOf = (spec: ServiceSpec | null): string[] =>
+  domainLabelsOf(spec)
+    .flatMap((labels) => [DOMAIN_LABEL, REDIRECT_LABEL].flatMap((key) => labelEntries(labels[key] ?? '')))
+    .map(domainIn)
+
+function storedSpec({ view, stack }: StackScope, name: string): ServiceSpec | null {
+  const spec = view.byName('service', name)?.spec ?? null
+  return stackOf(spec) === stack ? spec : null
+}
+
+const keepsDomainLabels = ({ scope, spec, name }: ServiceContext): boolean =>
+  equal(domainLabelsOf(spec), domainLabelsOf(storedSpec(scope, name)))
+
+const covers = (domain: string, name: string): boolean =>
+  domain === name || (isWildcard(domain) && name.endsWith(domain.slice(1)))
+
+const coveringGrants = (name: string, { view, stack }: StackScope): string[] =>
+  grantedValues(view, stack, 'domain').filter((domain) => covers(domain, name))
 
 /**
  * Checks that a stack is granted a domain. A wildcard grant does not cover a name that another stack has, since a route
  * with a path would take a part of it. Nor does it cover the names below another stack's narrower wildcard.
  */
 export function checkDomain(name: string, scope: StackScope, path = ''): Denial[] {
-  const covers = (domain: string): boolean => domain === name || (isWildcard(domain) && name.endsWith(domain.slice(1)))
-  const granted = grantedValues(scope.view, scope.stack, 'domain').filter(covers)
+  const granted = coveringGrants(name, scope)
   if (granted.includes(name)) return []
   if (granted.length === 0) return needsGrant('domain', name, `domain ${shown(name)} is not granted`)
   const isTaken = domainsOfOthers(scope).some(
-    (domain) => domain === name || (covers(domain) && granted.every((own) => domain.length > own.length)),
+    (domain) => domain === name || (covers(domain, name) && granted.every((own) => domain.length > own.length)),
   )
   return isTaken
     ? asConflicts(`domain ${name}${path}`, needsGrant('domain', name, `domain ${shown(name)} belongs to another stack`))

@@ -218,18 +218,36 @@ function checkVolumeLabels(labels: Record<string, string>, context: ServiceConte
   }
   const group = labelledGroup(labels, scope.stack)
   if (group) findings.push(...at(GROUP_LABEL, checkGroup(group, scope)))
-  const [backupKey] = Object.keys(backupLabels(labels))
-  if (backupKey === undefined) return findings
   return [
     ...findings,
-    ...at(
-      TARGET_LABEL in labels ? TARGET_LABEL : backupKey,
-      checkBackupTarget(labels[TARGET_LABEL]?.trim() ?? '', scope),
-    ),
+    ...checkBackupLabels(backupLabels(labels), source, context),
     ...COMMAND_LABELS.filter((key) => key in labels).flatMap((key) =>
       at(key, asConflicts(`${key} ${source} ${labels[key]}`, checkWriters(source, context))),
     ),
   ]
+}
+
+/**
+ * A stack keeps a volume's backup labels without a grant. Adding, changing or removing them needs the grants of the
+ * targets before and after the change.
+ */
+function checkBackupLabels(labels: Record<string, string>, source: string, { scope, name }: ServiceContext): Finding[] {
+  const labelsIn = (service: Service | null): Record<string, string>[] =>
+    stackOf(service?.spec) === scope.stack
+      ? volumesOf(service!.spec).flatMap((mount) => (mount.source === source ? [backupLabels(mount.volumeLabels)] : []))
+      : []
+  const ofService = labelsIn(scope.view.byName('service', name))
+  // A template means other volumes in another service.
+  const stored =
+    ofService.length > 0 || source.includes('{{') ? ofService : scope.view.list('service').flatMap(labelsIn)
+  if (stored.some((before) => equal(before, labels))) return []
+  // A new mount without labels leaves those of the other services in effect.
+  return [labels, ...ofService].flatMap((changed) => {
+    const [first] = Object.keys(changed)
+    if (first === undefined) return []
+    const denials = checkBackupTarget(changed[TARGET_LABEL]?.trim() ?? '', scope)
+    return at(TARGET_LABEL in changed ? TARGET_LABEL : first, asConflicts(`backup labels ${source}`, denials))
+  })
 }
 
 /** `given` is empty for the default target. */

@@ -15,7 +15,7 @@ import { LeaderCalls } from '../leader/index.js'
 import { authorizeService } from './authorize.js'
 import { isRestricted, mayDeploy, requireAdmin } from './caller.js'
 import { allowlistsOf, isGrantedTo, parseGrant, revokeCommand, updateGrants } from './grants.js'
-import { imageOwner } from './images.js'
+import { authorizeImage, type ImageUse, imageOwner } from './images.js'
 import { otherOwners } from './owners.js'
 import { checkPlannedStack, type PlannedStack } from './preflight.js'
 import { collisionWarnings } from './stack-names.js'
@@ -70,6 +70,17 @@ export class StackPolicyControl {
     const isAllowed =
       !isRestricted(caller) || mayDeploy(caller, stack) || isGrantedTo(view, caller, 'image', fullTag(reference))
     return { stack, isAllowed }
+  }
+
+  /**
+   * Checks an image that a deployer's route or build reads.
+   *
+   * @param reader the user of a route, who may also read the images of their other stacks; null for a build
+   * @throws forbidden `otherStack`
+   */
+  async authorizeImage(use: ImageUse, reader: Caller | null): Promise<void> {
+    await this.#catchUp()
+    authorizeImage(this.modules.store.view(), use, reader)
   }
 
   /** The project whose build has given a name this image, also if that is no stack. Undefined for any other image. */

@@ -15,7 +15,7 @@ export interface Denial {
   /** What would allow it; absent if only an admin may use it. */
   readonly grant?: StackGrant
   /**
-   * Identifies the value if only what other stacks have forbids it. It gives no privileges, so a service that has it
+   * Identifies the value if only what other stacks have, or what the service had before, forbids it. It gives no privileges, so a service that has it
    * already keeps it.
    */
   readonly conflict?: string

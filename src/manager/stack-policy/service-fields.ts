@@ -18,7 +18,7 @@ import type { ServiceContext } from './context.js'
 import { ATTACHMENT, checkHostname } from './dns-names.js'
 import { coversPort, coversSysctl, grantedValues, portValue } from './grants.js'
 import { checkImage } from './images.js'
-import { at, checkServiceLabels } from './labels.js'
+import { at, checkRemovedDomains, checkServiceLabels } from './labels.js'
 import { LOG_DRIVER } from './log-driver.js'
 import { MOUNT } from './mounts.js'
 import { ADMIN_ONLY, oneOf, type Rules, refused, type Violation, violationsOf } from './rules.js'
@@ -267,7 +267,16 @@ const PORT: Fields<PortConfig> = {
 }
 
 export const SERVICE: Fields<ServiceSpec> = {
-  annotations: { name: '', fields: { name: 'allowed', labels: { name: 'Labels', check: checkServiceLabels } } },
+  annotations: {
+    name: '',
+    fields: {
+      name: 'allowed',
+      labels: {
+        name: 'Labels',
+        check: (labels, context) => [...checkServiceLabels(labels, context), ...checkRemovedDomains(context)],
+      },
+    },
+  },
   task: { name: 'TaskTemplate', fields: TASK },
   mode: {
     name: 'Mode',

@@ -2,6 +2,7 @@ import { type FSWatcher, watch } from 'node:fs'
 import { type FileHandle, open, rm } from 'node:fs/promises'
 import { COMPOSE_PROJECT_LABEL } from '../../common/api/compose-host.js'
 import { type Clock, internal, notFound } from '../../common/index.js'
+import { stackOfImage } from '../../common/rules/stack-image.js'
 import type { ImageRecord, ReferenceRecord } from '../content/database.js'
 import type { Digest, ImagePlatform } from '../contract.js'
 import { isIndex, parseManifest } from '../registry/media-types.js'
@@ -48,6 +49,7 @@ export class ImageShare {
       wanted === '' ? this.store.find(reference) : { record: this.store.findByManifest(wanted), reference: null }
     if (!found?.record) return null
     const { record } = found
+    if (reference.includes('@') && this.#isOnlyOfStacks(record) && stackOfImage(reference) === null) return null
     const { config } = await this.store.config(record.id)
     const project = config.config?.Labels?.[COMPOSE_PROJECT_LABEL]
     const created = Date.parse(config.created ?? '')
@@ -63,6 +65,12 @@ export class ImageShare {
       ...(project && { project }),
       platforms: (await this.#platformsOfIndex(wanted || own)) ?? [config],
     }
+  }
+
+  /** Whether all names of an image are those of stacks. Its digest then does not stand for it under any other name. */
+  #isOnlyOfStacks({ id }: ImageRecord): boolean {
+    const names = this.store.referencesOf(id)
+    return names.length > 0 && names.every(({ name }) => stackOfImage(name) !== null)
   }
 
   /** The platforms in an index, without attestations; null for the manifest of a single image. */
