@@ -17,7 +17,6 @@ interface Namespace {
   readonly sessions: Sessions
   readonly results: Results
   readonly builds: Builds
-  readonly server: GrpcServer
 }
 
 /** A deployer's builds have no records. */
@@ -27,6 +26,8 @@ class Service implements BuildKit {
   readonly #history: History
   readonly #ofAdmins: Namespace
   readonly #ofDeployers = new Map<string, Namespace>()
+  /** One for each connection, whose user the builds belong to. */
+  readonly #servers = new Set<GrpcServer>()
   readonly #httpBuilds: HttpBuilds
 
   constructor(
@@ -40,18 +41,11 @@ class Service implements BuildKit {
 
   #createNamespace(deployer?: Deployer): Namespace {
     const { options, modules } = this
-    const { clock, solver } = modules
-    const history = deployer ? null : this.#history
+    const { clock } = modules
     const sessions = new Sessions(clock)
     const results = new Results(clock)
     const deps = { ...modules, sessions, results, tool: new LayerTool(options.layerTool), root: options.root }
-    const builds = new Builds(deps, clock, history ?? NO_HISTORY)
-    const control = new Control(builds, this, solver, history ?? NO_HISTORY, {
-      ...options,
-      ...(deployer && { deployer }),
-    })
-    const server = new GrpcServer(control, new Bridge(builds, () => control.worker()), history, clock)
-    return { sessions, results, builds, server }
+    return { sessions, results, builds: new Builds(deps, clock, deployer ? NO_HISTORY : this.#history) }
   }
 
   #namespaceOf(deployer: Deployer | undefined): Namespace {
@@ -76,15 +70,23 @@ class Service implements BuildKit {
     await Promise.all(this.#namespaces.map(({ builds }) => builds.stop()))
     await this.#history.flush()
     this.#dropExpiring()
-    for (const { sessions, server } of this.#namespaces) {
-      sessions.close()
-      server.close()
-    }
+    for (const { sessions } of this.#namespaces) sessions.close()
+    for (const server of this.#servers) server.close()
     await this.modules.solver.stop()
   }
 
-  serve(socket: Duplex, deployer?: Deployer): void {
-    this.#namespaceOf(deployer).server.accept(socket)
+  serve(socket: Duplex, client: Parameters<BuildKit['serve']>[1] = {}): void {
+    const { clock, solver } = this.modules
+    const { builds } = this.#namespaceOf(client.deployer)
+    const history = client.deployer ? null : this.#history
+    const control = new Control(builds, this, solver, history ?? NO_HISTORY, { ...this.options, ...client })
+    const server = new GrpcServer(control, new Bridge(builds, () => control.worker()), history, clock)
+    this.#servers.add(server)
+    socket.once('close', () => {
+      this.#servers.delete(server)
+      server.close()
+    })
+    server.accept(socket)
   }
 
   checkSession(headers: IncomingHttpHeaders): void {

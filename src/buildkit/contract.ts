@@ -14,7 +14,10 @@ export interface BuildKit {
    * Serves a client that calls the engine (`/grpc`). Everything written to the socket before must have been sent, as
    * with `attach`.
    */
-  serve(socket: Duplex, deployer?: Deployer): void
+  serve(
+    socket: Duplex,
+    client?: { readonly deployer?: Deployer | undefined; readonly supervise?: SuperviseBuild },
+  ): void
   /**
    * Takes a connection over which the engine calls the client (`/session`), for the build that names this session.
    * @throws invalid `badSession`, already from `checkSession`
@@ -37,6 +40,18 @@ export interface BuildKit {
   prune(options: PruneOptions): Promise<readonly CacheRecord[]>
 }
 
+/** What a build is for, and what it is doing. */
+export interface BuildSummary {
+  /** The stack in the names of its image, or the project in its label; "" for none. */
+  readonly stack: string
+  readonly images: readonly string[]
+  /** The steps that have begun and not ended. */
+  readonly steps: readonly string[]
+}
+
+/** Runs a build of a connection, including the checks that may refuse it. It cancels the build by the signal. */
+export type SuperviseBuild = <T>(summary: () => BuildSummary, build: (signal: AbortSignal) => Promise<T>) => Promise<T>
+
 /** A user who may build only the images of their stacks. Their sessions, builds and results are their own. */
 export interface Deployer {
   /** The same for all connections of one user with the same rights. */
@@ -49,8 +64,8 @@ export interface Deployer {
 
 /** What a build for a deployer's stack may use. */
 export interface BuildPolicy extends Omit<BuildScope, 'mayUseLocalImage'> {
-  /** The full names of the images that the stack may use although they were built for another. */
-  readonly grantedImages: readonly string[]
+  /** Returns the reference by which the build reads an image. @throws forbidden for an ID, and for another stack's image */
+  resolveImage(reference: string): Promise<string>
 }
 
 /** A build for a client that speaks no gRPC to the engine. */
@@ -98,7 +113,7 @@ export interface BuildKitOptions {
 export interface BuildKitModules {
   readonly frontend: Frontend
   readonly solver: Solver
-  readonly images: Pick<ImageService, 'get' | 'describe' | 'identify'>
+  readonly images: Pick<ImageService, 'get' | 'describe'>
   readonly clock: Clock
   readonly logger: Logger
 }

@@ -1,17 +1,33 @@
 // What the builder accepts from a deployer, whatever the client sends.
 import test, { type ExecutionContext } from 'ava'
-import { Control, type ControlSolveRequest, LLBBridge } from '#proto/buildkit'
+import { Control, type ControlSolveRequest, Health, LLBBridge } from '#proto/buildkit'
 import { definitionOf } from '../../src/buildkit/build/definition.js'
 import { mayUseLocalImage } from '../../src/buildkit/build/deployer-images.js'
 import { watchDisk } from '../../src/buildkit/build/disk-limit.js'
-import type { BuildPolicy, Deployer } from '../../src/buildkit/index.js'
+import { Sessions } from '../../src/buildkit/client/sessions.js'
+import type { BuildPolicy, BuildSummary, Deployer, SuperviseBuild } from '../../src/buildkit/index.js'
 import { forbidden, notFound } from '../../src/common/index.js'
+import { unambiguousImageName } from '../../src/common/rules/stack-image.js'
+import { FakeClock } from '../manager/support/fake-clock.js'
 import { requireRoot } from '../support/root.js'
+import { until } from '../support/until.js'
 import { BASE, type Call, caller, type Engine, engine, never, startBuild } from './engine.js'
+import { connection, serve } from './fake-client.js'
 
 test.serial.before(requireRoot)
 
-const POLICY: BuildPolicy = { stack: 'shop', memoryBytes: 2 ** 30, nanoCpus: 0, diskBytes: 2 ** 50, grantedImages: [] }
+const POLICY: BuildPolicy = {
+  stack: 'shop',
+  memoryBytes: 2 ** 30,
+  sharedMemoryBytes: 2 ** 30,
+  nanoCpus: 0,
+  diskBytes: 2 ** 50,
+  async resolveImage(reference) {
+    if (reference.startsWith('sha256:')) throw forbidden('otherStack', 'a deployer may not use the image ID')
+    if (reference.includes('stack.shoal/bank/')) throw forbidden('otherStack', 'it belongs to another stack')
+    return unambiguousImageName(reference)
+  },
+}
 const deployerOf = (...stacks: string[]): Deployer => ({
   id: stacks.join(),
   defaultStack: stacks.length === 1 ? stacks[0]! : null,
@@ -171,27 +187,63 @@ test('a build is stopped at its disk limit', async (t) => {
   }
 })
 
-test("of the host's images, a build reads those that the stack's tasks may run", async (t) => {
+test("a build reads the host's image only by the name that the policy has checked", async (t) => {
   const digest = `@sha256:${'2'.repeat(64)}`
-  const host: Record<string, { readonly repoTags: string[]; readonly project?: string; readonly isPublished?: true }> =
-    {
-      'stack.shoal/shop/base': { repoTags: ['stack.shoal/shop/base:latest'] },
-      [`stack.shoal/shop/base${digest}`]: { repoTags: [], project: 'bank' },
-      abc123: { repoTags: ['stack.shoal/bank/web:latest'] },
-      tools: { repoTags: ['tools:latest'] },
-      'shop-web': { repoTags: ['shop-web:latest'], project: 'shop' },
-      'bank-web': { repoTags: ['bank-web:latest'], project: 'bank' },
-      'registry.test/bank': { repoTags: ['registry.test/bank:latest'], project: 'bank', isPublished: true },
-    }
+  const tags: Record<string, string[]> = {
+    'stack.shoal/shop/base': ['stack.shoal/shop/base:latest'],
+    [`stack.shoal/shop/base${digest}`]: [],
+    abc123: ['stack.shoal/bank/web:latest'],
+    'db:latest': ['db:latest'],
+  }
   const images = {
     get: async (name: string) =>
-      host[name] ? { ...host[name], repoDigests: [] } : Promise.reject(notFound('no', 'no')),
-    identify: async (name: string) => host[name],
+      tags[name] ? { repoTags: tags[name], repoDigests: [] } : Promise.reject(notFound('no', 'no')),
   }
-  const mayUse = (name: string, policy = POLICY): Promise<boolean> => mayUseLocalImage(images as never, policy, name)
-  for (const name of ['stack.shoal/shop/base', 'tools', 'shop-web', 'registry.test/bank'])
-    t.true(await mayUse(name), name)
+  const mayUse = (name: string): Promise<boolean> => mayUseLocalImage(images as never, POLICY, name)
+  for (const name of ['stack.shoal/shop/base', 'db']) t.true(await mayUse(name), name)
   for (const name of [`stack.shoal/shop/base${digest}`, 'abc123', 'missing']) t.false(await mayUse(name), name)
-  await t.throwsAsync(mayUse('bank-web'), { message: /stack allow shop --image docker.io\/library\/bank-web:latest/ })
-  t.true(await mayUse('bank-web', { ...POLICY, grantedImages: ['docker.io/library/bank-web:latest'] }))
+})
+
+test('the error of a private base image says where to log in', async (t) => {
+  const building = solve(t, await engine(t), { ...ofShop('private'), files: files('FROM private.test/base') })
+  await t.throwsAsync(building, { message: /run "shoal login private.test" .* never the cluster's/ })
+})
+
+test('the supervisor sees every build, also a refused or internal one, and can cancel it', async (t) => {
+  const on = await engine(t)
+  const summaries: (() => BuildSummary)[] = []
+  const cancel = new AbortController()
+  const supervise: SuperviseBuild = (summary, build) => {
+    summaries.push(summary)
+    return build(cancel.signal)
+  }
+  await t.throwsAsync(solve(t, on, { ...ofShop('refused'), supervise, exporters: image('stack.shoal/bank/web') }))
+  t.like(summaries[0]!(), { stack: 'bank', images: ['stack.shoal/bank/web'] })
+  const call = { ...ofShop('hung'), supervise, exporters: [], files: files(`FROM ${BASE}`, 'RUN wait') }
+  const hung = await startBuild(t, on, { ...call, request: { frontend: 'dockerfile.v0', internal: true } })
+  await until('the command runs', () => summaries[1]!().steps.join().includes('RUN wait'))
+  t.is(summaries[1]!().stack, 'shop')
+  cancel.abort(forbidden('buildCancelled', 'cancelled by an admin'))
+  await t.throwsAsync(hung.done, { message: /cancelled by an admin/ })
+})
+
+test('the session of a client that no longer answers is closed, and that of one without a health service stays', async (t) => {
+  const clock = new FakeClock()
+  const sessions = new Sessions(clock)
+  t.teardown(() => sessions.close())
+  const open = async (id: string, answers: boolean) => {
+    const { ours, theirs } = await connection(t)
+    if (answers) serve(t, theirs, {})
+    sessions.add({ 'x-docker-expose-session-uuid': id }, ours)
+    return (await sessions.find(id, never)).connection
+  }
+  const silent = await open('silent', false)
+  const alive = await open('alive', true)
+  for (let seconds = 0; seconds < 100; seconds += 10) {
+    t.is(silent.isClosed, seconds >= 90, `after ${seconds} s`)
+    await clock.advance(10_000)
+    // The client answers calls in their order.
+    for (const _ of [1, 2]) await alive.ask(Health.Check, {}, never).catch(() => {})
+  }
+  t.false(alive.isClosed)
 })

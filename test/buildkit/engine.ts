@@ -12,7 +12,7 @@ import {
   LLBBridge,
 } from '#proto/buildkit'
 import { createFrontend, type Plan, type Solved, type SolveOptions, type Solver } from '../../src/build/index.js'
-import { createBuildKit, type Deployer } from '../../src/buildkit/index.js'
+import { createBuildKit, type Deployer, type SuperviseBuild } from '../../src/buildkit/index.js'
 import { ClientConnection } from '../../src/buildkit/wire/connection.js'
 import { internal, notFound, nullLogger, systemClock, unlessAborted } from '../../src/common/index.js'
 import type { ImageService } from '../../src/runtime/index.js'
@@ -121,8 +121,8 @@ export async function engine(t: ExecutionContext, root = folder(t)) {
       const config = { os: 'linux', architecture: 'amd64', rootfs: { type: 'layers', diff_ids: [] } }
       return { id: idOf(name), config, repoTags: [BASE], repoDigests: [] }
     },
-    identify: async () => ({ isPublished: true }),
     async describe(name: string) {
+      if (name.startsWith('private.test/')) throw internal('noCredentials', 'no basic auth credentials')
       throw notFound('manifestUnknown', `manifest for ${name} not found`)
     },
   } as unknown as ImageService
@@ -149,9 +149,10 @@ export async function caller(
   t: ExecutionContext,
   { buildkit }: Engine,
   deployer?: Deployer,
+  supervise?: SuperviseBuild,
 ): Promise<ClientConnection> {
   const { ours, theirs } = await connection(t)
-  buildkit.serve(ours, deployer)
+  buildkit.serve(ours, { deployer, supervise })
   return new ClientConnection(theirs)
 }
 
@@ -164,6 +165,7 @@ export interface Call {
   readonly options?: Record<string, string>
   readonly signal?: AbortSignal
   readonly deployer?: Deployer
+  readonly supervise?: SuperviseBuild
   /** Further fields of the request that opens the build. */
   readonly request?: Partial<ControlSolveRequest>
 }
@@ -192,7 +194,7 @@ export async function startBuild(t: ExecutionContext, on: Engine, call: Call) {
     ours,
     call.deployer,
   )
-  const client = await caller(t, on, call.deployer)
+  const client = await caller(t, on, call.deployer, call.supervise)
   const metadata = { 'buildkit-controlapi-buildid': ref }
   const done: Promise<ControlSolveResponse> = client.ask(
     Control.Solve,

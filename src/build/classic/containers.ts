@@ -1,6 +1,7 @@
 import { StringDecoder } from 'node:string_decoder'
 import { ShoalError, shortId } from '../../common/index.js'
-import type { ContainerService, HostConfig } from '../../engine/index.js'
+import { BUILD_OOM_SCORE_ADJ, type ContainerService, type HostConfig } from '../../engine/index.js'
+import { outOfMemoryText } from '../out-of-memory.js'
 import type { RunConfig } from './run-config.js'
 
 const RED = '\u001b[91m'
@@ -16,6 +17,15 @@ export class BuildContainers {
     private readonly print: (text: string) => void,
   ) {}
 
+  /** Says why the OOM killer has killed a process of the container; "" if it has not. */
+  #outOfMemoryText(id: string): string {
+    const { oomKilled, oomBelowLimit } = this.containers.get(id).state
+    if (!oomKilled) return ''
+    const memoryBytes = Number(this.host.Memory ?? 0)
+    const exhausted = memoryBytes > 0 && !oomBelowLimit ? 'own' : 'host'
+    return outOfMemoryText(exhausted, { memoryBytes, sharedMemoryBytes: 0 })
+  }
+
   /** Creates a container and resolves with its id. `image`: null for none. */
   async create(config: RunConfig, image: string | null): Promise<string> {
     const { id, warnings } = await this.containers.create(
@@ -23,7 +33,7 @@ export class BuildContainers {
         ...config,
         Image: image ?? '',
         // The output goes only to the user.
-        HostConfig: { ...this.host, LogConfig: { Type: 'none' } },
+        HostConfig: { ...this.host, OomScoreAdj: BUILD_OOM_SCORE_ADJ, LogConfig: { Type: 'none' } },
       },
       { name: '', onNothing: image === null },
     )
@@ -59,7 +69,8 @@ export class BuildContainers {
       signal.throwIfAborted()
       if (exitCode === 0) return
       const message = `The command '${command.join(' ')}' returned a non-zero code: ${exitCode}`
-      throw new ShoalError('internal', 'commandFailed', error ? `${message}: ${error}` : message, { exitCode })
+      const reason = error || this.#outOfMemoryText(id)
+      throw new ShoalError('internal', 'commandFailed', reason ? `${message}: ${reason}` : message, { exitCode })
     } catch (caught) {
       if (!signal.aborted) throw caught
       await this.#remove(id)

@@ -1,4 +1,5 @@
 import type { Clock } from '../../common/index.js'
+import { withoutUrlCredentials } from '../../common/redact.js'
 import type { CachedLayers, LayerDraft } from '../../runtime/index.js'
 import type { CacheRecordType } from './contract.js'
 import { digestOfJson } from './tree.js'
@@ -123,7 +124,16 @@ export class BuildCache {
     const now = this.clock.now()
     const key = what.key === null ? null : this.#prefix + what.key
     const keys = { key, ...(what.definition && { definition: this.#prefix + what.definition }) }
-    const note: CacheMetadata = { version: VERSION, createdMs: now, ...what, ...keys, lastUsedMs: now, usageCount: 1 }
+    const description = withoutUrlCredentials(what.description)
+    const note: CacheMetadata = {
+      version: VERSION,
+      createdMs: now,
+      ...what,
+      ...keys,
+      description,
+      lastUsedMs: now,
+      usageCount: 1,
+    }
     const before = key === null ? undefined : this.#byKey.get(key)
     await this.layers.keep(draft, note)
     this.#put(draft.id, note)

@@ -1,6 +1,7 @@
 import { statfs } from 'node:fs/promises'
 import type { Clock } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { withoutUrlCredentials } from '../../common/redact.js'
 import { type ImageStore, isUnlisted, ownLayersBytes, removeUnlisted } from '../../runtime/index.js'
 import type { BuildCache, CacheMetadata } from './cache.js'
 import type { CacheRecord, PruneOptions } from './contract.js'
@@ -50,7 +51,9 @@ export class GarbageCollector {
     return ids.flatMap((id): CacheRecord[] => {
       const note = cache.notes.get(id)
       if (!note) return [] // removed meanwhile
-      const { type, description, parents, createdMs, lastUsedMs, usageCount } = note
+      // Releases before 0.10.0 have stored whole URLs.
+      const description = withoutUrlCredentials(note.description)
+      const { type, parents, createdMs, lastUsedMs, usageCount } = note
       const image = pulledImage(note)
       return [
         {

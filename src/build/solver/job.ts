@@ -7,8 +7,7 @@ import { cacheableLayers, cachedTop } from './cacheable-layers.js'
 import { contentDigest } from './content-hash.js'
 import type { SolveOptions } from './contract.js'
 import { DefinitionKeys, type LayerStep, makesLayer } from './definition-keys.js'
-import type { SolverDeps, StepRun } from './deps.js'
-import { withLock } from './locks.js'
+import type { JobDeps, SolverDeps, StepRun } from './deps.js'
 import type { CacheableLayer } from './solved-plan.js'
 import { lockCaches } from './steps/cache-mounts.js'
 import { copy, copyAsBase, copyError, copyKey, createWorkdir, type Inputs } from './steps/copy.js'
@@ -38,7 +37,7 @@ export class Job {
   readonly #targetSteps: ReadonlySet<StepIndex>
 
   constructor(
-    private readonly parts: SolverDeps,
+    private readonly parts: JobDeps,
     private readonly runs: LayerRuns,
     private readonly plan: Plan,
     private readonly o: SolveOptions,
@@ -156,7 +155,7 @@ export class Job {
     const participant: Participant = { signal: this.#signal, onOutput: (stream, data) => progress.log(stream, data) }
     const stepRun: StepRun = { ...participant, parts: this.parts, client: this.o.client }
     if (makesLayer(step)) return this.#layer(index, step, stepRun, progress)
-    const tree = await openSource(stepRun, step, this.lease, progress)
+    const tree = await openSource(stepRun, step, { lease: this.lease, progress, queues: this.parts.queues })
     for (const l of tree.layers) if ('cached' in l) this.#hold(l.cached)
     return tree
   }
@@ -222,14 +221,15 @@ export class Job {
     const created = this.runs.run(step.ignoreCache ? `anew ${key}` : key, stepRun, async (participant) => {
       const o = { ...stepRun, ...participant }
       // Lock first, so that a step that waits for a cache mount does not occupy a concurrency slot.
-      const unlock = step.kind === 'run' ? await lockCaches(o, step.mounts) : () => {}
+      const { queues, scope, clock } = this.parts
+      const onWait = progress.waitReporter(clock)
+      const unlock = step.kind === 'run' ? await lockCaches(o, step.mounts, onWait) : () => {}
       const what = { key, definition, description: step.name, parents }
-      const { places, locks, scope } = this.parts
+      const queued = { name: step.name, signal: o.signal, onWait }
       const create = (): Promise<string> =>
-        places.run(() => this.#createLayer(what, (draft) => fill(o, draft)), participant.signal)
+        queues.layers.run(queued, () => this.#createLayer(what, (draft) => fill(o, draft)))
       try {
-        // A stack's commands run one at a time, so that together they stay within its memory limit.
-        return await (scope && step.kind === 'run' ? withLock(locks, 'commands', o.signal, create) : create())
+        return await (scope && step.kind === 'run' ? queues.commands.run(queued, create) : create())
       } finally {
         unlock()
       }

@@ -1,6 +1,7 @@
 import { mkdir, rm } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
+import { COMPOSE_PROJECT_LABEL } from '../../common/api/compose-host.js'
 import { type Clock, KeyedMutex, Limiter, ShoalError, SingleFlight } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { Engine } from '../../engine/index.js'
@@ -19,7 +20,7 @@ import type { BuildProgress } from '../progress.js'
 import { BuildCache } from './cache.js'
 import { ImportedLayers, INLINE_CACHE, type InlineCache } from './cache-import.js'
 import type { CacheRecord, ImageExport, PruneOptions, Solved, SolveOptions, Solver } from './contract.js'
-import type { SolverDeps } from './deps.js'
+import type { JobDeps, SolverDeps } from './deps.js'
 import type { Outputs } from './export/contract.js'
 import { createOutputs } from './export/outputs.js'
 import { GarbageCollector } from './gc.js'
@@ -28,12 +29,13 @@ import { Job, type LayerRuns } from './job.js'
 import { mergePlans } from './merge-plans.js'
 import { runnablePlatforms } from './platforms.js'
 import type { SolvedPlan } from './solved-plan.js'
+import { createStepQueues, type StepQueues } from './step-queue.js'
 import { withView } from './steps/copy.js'
 import { digestOfJson, type Tree } from './tree.js'
 import { Writeback } from './writeback.js'
 
 export interface SolverOptions {
-  /** The maximum number of concurrent steps. Default: the number of CPUs, but at least two. */
+  /** The maximum number of concurrent steps of a stack. Default: the number of CPUs, but at least two. */
   readonly stepsMax?: number
 }
 
@@ -55,12 +57,14 @@ const PLATFORMS_TTL_MS = 1000
 interface StackBuilds {
   readonly locks: KeyedMutex
   readonly runs: LayerRuns
+  readonly queues: StepQueues
   count: number
 }
 
 class LocalSolver implements Solver {
   readonly outputs: Outputs
   readonly #deps: SolverDeps
+  readonly #stepsMax: number
   readonly #gc: GarbageCollector
   readonly #writeback: Writeback
   readonly #runs = new SingleFlight<string>()
@@ -74,13 +78,14 @@ class LocalSolver implements Solver {
 
   constructor(options: SolverOptions, m: SolverModules) {
     const { store } = m.images
+    this.#stepsMax = options.stepsMax ?? Math.max(2, availableParallelism())
     this.#deps = {
       engine: m.engine,
       store,
       cache: new BuildCache(store.cached, m.clock),
       clock: m.clock,
       logger: m.logger,
-      places: new Limiter(options.stepsMax ?? Math.max(2, availableParallelism())),
+      packing: new Limiter(this.#stepsMax),
       locks: new KeyedMutex(),
       secretsDir: join(store.options.scratchDir, 'build-secrets'),
       results: new Set(),
@@ -119,25 +124,32 @@ class LocalSolver implements Solver {
     return running
   }
 
-  /** A deployer's build shares no cache record, lock or running step with those of another stack or of admins. */
+  /**
+   * Each stack's steps have their own queues. A deployer's build also shares no cache record, lock or running step with
+   * those of another stack or of admins.
+   */
   async #solveInScope(plans: readonly Plan[], o: SolveOptions): Promise<readonly SolvedPlan[]> {
     const { scope } = o
-    if (!scope) return this.#solve(plans, o, this.#deps, this.#runs)
-    const shared = this.#stacks.getOrInsertComputed(scope.stack, () => ({
+    const stack = scope?.stack ?? plans[0]?.config.config?.Labels?.[COMPOSE_PROJECT_LABEL] ?? ''
+    const key = `${scope ? 'deployer' : 'admin'} ${stack}`
+    const shared = this.#stacks.getOrInsertComputed(key, () => ({
       locks: new KeyedMutex(),
       runs: new SingleFlight<string>(),
+      queues: createStepQueues(stack, this.#stepsMax),
       count: 0,
     }))
-    const deps = { ...this.#deps, scope, cache: this.#deps.cache.ofStack(scope.stack), locks: shared.locks }
+    const deps = { ...this.#deps, queues: shared.queues }
     shared.count++
     try {
-      return await this.#solve(plans, o, deps, shared.runs)
+      if (!scope) return await this.#solve(plans, o, deps, this.#runs)
+      const cache = deps.cache.ofStack(stack)
+      return await this.#solve(plans, o, { ...deps, scope, cache, locks: shared.locks }, shared.runs)
     } finally {
-      if (--shared.count === 0) this.#stacks.delete(scope.stack)
+      if (--shared.count === 0) this.#stacks.delete(key)
     }
   }
 
-  async #solve(plans: readonly Plan[], o: SolveOptions, deps: SolverDeps, runs: LayerRuns): Promise<SolvedPlan[]> {
+  async #solve(plans: readonly Plan[], o: SolveOptions, deps: JobDeps, runs: LayerRuns): Promise<SolvedPlan[]> {
     const { store, cache, logger } = deps
     const lease = store.lease()
     const platforms = plans.map((p) => p.platform)

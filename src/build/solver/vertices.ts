@@ -1,6 +1,11 @@
+import type { Clock } from '../../common/index.js'
 import type { Plan, Step, StepIndex, Tree } from '../graph.js'
 import type { BuildProgress } from '../progress.js'
+import type { OnWait } from './step-queue.js'
 import { digestOfJson } from './tree.js'
+
+/** A shorter wait of a step is not reported. */
+const WAIT_REPORT_MS = 1000
 
 const isStep = (tree: Tree): tree is StepIndex => tree !== null
 
@@ -53,6 +58,22 @@ export class StepProgress {
 
   status(id: string, amount: { readonly current?: number; readonly total?: number }, isDone = false): void {
     this.progress.status(this.#id, { id, ...amount, isDone })
+  }
+
+  /** Returns the function that shows the step's waits in its status. */
+  waitReporter(clock: Clock): OnWait {
+    return (describe) => {
+      let text = ''
+      const timer = clock.after(WAIT_REPORT_MS, () => {
+        text = `waiting for ${describe()}`
+        this.status(text, {})
+      })
+      return () => {
+        timer.cancel()
+        if (text !== '') this.status(text, {}, true)
+        text = ''
+      }
+    }
   }
 
   log(stream: 'stdout' | 'stderr', data: Uint8Array): void {

@@ -35,7 +35,14 @@ export interface RequestOptions {
 }
 
 /** The policy of a build without a stack, which `checkStack` keeps from planning. buildx opens one to ask for capabilities. */
-export const NO_STACK: BuildPolicy = { stack: '', memoryBytes: 1, nanoCpus: 0, diskBytes: 0, grantedImages: [] }
+export const NO_STACK: BuildPolicy = {
+  stack: '',
+  memoryBytes: 1,
+  sharedMemoryBytes: 1,
+  nanoCpus: 0,
+  diskBytes: 0,
+  resolveImage: async (reference) => Promise.reject(adminOnly(`the image ${shown(reference)}`, 'name its result')),
+}
 
 /** Checks that a build has a stack. @throws forbidden `deployerBuild` */
 export function checkStack({ stack }: Pick<BuildPolicy, 'stack'>): void {

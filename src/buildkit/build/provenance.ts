@@ -1,6 +1,8 @@
 // SLSA's provenance as BuildKit writes it: https://slsa.dev/spec/v1.1/provenance and BuildKit's slsa-definitions.md.
+
 import { type Plan, platformText, purlOf, type Statement, type Step } from '../../build/index.js'
 import type { Clock } from '../../common/index.js'
+import { withoutUrlCredentials } from '../../common/redact.js'
 import { type Descriptor, hostPlatform } from '../../runtime/index.js'
 import type { ProvenanceRequest } from './attestations.js'
 
@@ -26,15 +28,12 @@ const OMITTED_ATTRIBUTES = new Set([
   'context',
 ])
 
-/** Hides passwords in URLs. */
-export const withoutPassword = (text: string): string => text.replace(/\b([a-z][a-z+]*:\/\/)[^/@\s"']*@/gi, '$1xxxxx@')
-
 function argsOf({ attributes }: ProvenanceFacts, isMin: boolean): Record<string, string> {
   const recorded = Object.entries(attributes).filter(([key]) => {
     if (OMITTED_ATTRIBUTES.has(key) || /^(?:attest|vcs|input-metadata|sharedkey):/.test(key)) return false
     return !(isMin && /^(?:build-arg|label):/.test(key))
   })
-  return Object.fromEntries(recorded.map(([key, value]) => [key, withoutPassword(value)]))
+  return Object.fromEntries(recorded.map(([key, value]) => [key, withoutUrlCredentials(value)]))
 }
 
 const digestSet = (digest: string): object => {
@@ -52,12 +51,12 @@ function dependencyOf(step: Step): object[] {
     return [{ uri, ...digestSet(step.manifest?.digest ?? step.reference) }]
   }
   if (step.kind === 'http')
-    return [{ uri: withoutPassword(step.url), ...(step.checksum ? digestSet(step.checksum) : {}) }]
+    return [{ uri: withoutUrlCredentials(step.url), ...(step.checksum ? digestSet(step.checksum) : {}) }]
   if (step.kind !== 'git') return []
   const commit = step.checksum ?? (/^[0-9a-f]{40}$/.test(step.ref) ? step.ref : null)
   return [
     {
-      uri: `${withoutPassword(step.url)}${step.ref && `#${step.ref}`}`,
+      uri: `${withoutUrlCredentials(step.url)}${step.ref && `#${step.ref}`}`,
       ...(commit ? { digest: { sha1: commit } } : {}),
     },
   ]
@@ -79,8 +78,8 @@ function operationOf(step: Step): object {
       return {
         exec: {
           meta: {
-            args: step.args.map(withoutPassword),
-            env: step.env.map(withoutPassword),
+            args: step.args.map(withoutUrlCredentials),
+            env: step.env.map(withoutUrlCredentials),
             cwd: step.workingDir,
             ...(step.user ? { user: step.user } : {}),
           },
@@ -102,7 +101,7 @@ function operationOf(step: Step): object {
     case 'local':
       return { source: { identifier: `local://${step.folder}` } }
     default:
-      return { source: { identifier: withoutPassword(step.url) } }
+      return { source: { identifier: withoutUrlCredentials(step.url) } }
   }
 }
 
@@ -156,12 +155,12 @@ export function provenanceOf(facts: ProvenanceFacts, request: ProvenanceRequest)
     inputs: inputsOf(step),
   }))
   const vcs = Object.entries(attributes).flatMap(([key, value]) =>
-    key.startsWith('vcs:') && value !== '' ? [[key.slice('vcs:'.length), withoutPassword(value)]] : [],
+    key.startsWith('vcs:') && value !== '' ? [[key.slice('vcs:'.length), withoutUrlCredentials(value)]] : [],
   )
   const locals = plan.steps.flatMap((s) => (s.kind === 'local' ? [{ name: s.folder }] : []))
   const context = attributes.context ?? ''
   const configSource = {
-    ...(context === '' ? {} : { uri: withoutPassword(context) }),
+    ...(context === '' ? {} : { uri: withoutUrlCredentials(context) }),
     path: attributes.filename || plan.file.name,
   }
   const parameters = {

@@ -150,16 +150,20 @@ export class BuildSources implements FrontendSources {
       const isAllowed = (await this.o.scope?.mayUseLocalImage(reference)) ?? true
       const local = pulls || !isAllowed ? null : await this.#localImage(reference, platform)
       if (local) return local
+      const auth = await this.o.client.credentials(named.domain)
       try {
-        const auth = await this.o.client.credentials(named.domain)
         return await this.o.images.describe(full, { platform, signal: this.o.signal, ...(auth ? { auth } : {}) })
       } catch (caught) {
         this.o.signal.throwIfAborted()
         const { kind, code, message, fields } = ShoalError.from(caught)
+        const needsLogin = !auth && (code === 'noCredentials' || kind === 'unauthorized' || kind === 'forbidden')
+        const remedy = needsLogin
+          ? `. If the image is private, run "shoal login ${named.domain}" where you start the build: a build uses its client's login, and never the cluster's`
+          : ''
         throw new ShoalError(
           kind,
           code,
-          `${reference}: failed to resolve source metadata for ${full}: ${message}`,
+          `${reference}: failed to resolve source metadata for ${full}: ${message}${remedy}`,
           fields,
           { cause: caught },
         )

@@ -3,6 +3,7 @@ import { type RpcDetail, RpcStatus } from '#proto/buildkit'
 import type { SourceError } from '../../build/graph.js'
 import { toServiceError } from '../../common/grpc/index.js'
 import { ShoalError } from '../../common/index.js'
+import { withoutUrlCredentials } from '../../common/redact.js'
 import { statusMessage } from '../wire/status-message.js'
 
 /** The type of the detail from which clients show lines of a build file. */
@@ -75,6 +76,19 @@ function sourceDetail({ file, ranges }: SourceError): RpcDetail {
     ranges: ranges.map(({ start, end }) => ({ start: { line: start }, end: { line: end } })),
   }
   return { typeUrl: SOURCE_TYPE, value: Buffer.from(JSON.stringify(value)) }
+}
+
+/** Hides the credentials of the URLs in the Dockerfile that a detail quotes. A client's malformed detail is left out. */
+export function withRedactedSource(detail: RpcDetail): RpcDetail[] {
+  if (detail.typeUrl !== SOURCE_TYPE) return [detail]
+  try {
+    const source = JSON.parse(Buffer.from(detail.value).toString()) as { info: { data: string } }
+    const text = withoutUrlCredentials(Buffer.from(source.info.data, 'base64').toString())
+    source.info.data = Buffer.from(text).toString('base64')
+    return [{ ...detail, value: Buffer.from(JSON.stringify(source)) }]
+  } catch {
+    return []
+  }
 }
 
 /** The text with the lines near `ranges` at their numbers. Lines that are far away are left empty. */

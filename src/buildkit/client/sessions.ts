@@ -1,5 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { Health } from '#proto/buildkit'
 import { type Clock, invalid, notFound } from '../../common/index.js'
 import { ClientConnection } from '../wire/connection.js'
 import { KeyedWaiters } from './waiters.js'
@@ -24,13 +25,16 @@ export const NO_SESSION: BuildSession = {
 }
 
 const PREFIX = 'x-docker-expose-session-'
+const HEALTH_INTERVAL_MS = 10_000
+/** The answer may wait behind a context that is sent over a slow link. */
+const HEALTH_TIMEOUT_MS = 80_000
 
 /** The sessions that clients have open, by id. */
 export class Sessions {
   readonly #open = new Map<string, BuildSession>()
   readonly #waiters: KeyedWaiters
 
-  constructor(clock: Clock) {
+  constructor(private readonly clock: Clock) {
     this.#waiters = new KeyedWaiters(clock)
   }
 
@@ -55,6 +59,22 @@ export class Sessions {
       if (this.#open.get(id) === session) this.#open.delete(id)
     })
     this.#waiters.notify(id)
+    void this.#closeWhenSilent(session.connection)
+  }
+
+  /**
+   * Closes a session whose client no longer answers, which ends its builds. TCP notices a lost client only after 15 minutes
+   * while output is sent to it, and not at all behind SSH. HTTP/2 pings would make Docker's clients disconnect.
+   */
+  async #closeWhenSilent(connection: ClientConnection): Promise<void> {
+    const closed = new AbortController()
+    void connection.closed.then(() => closed.abort())
+    for (;;) {
+      await this.clock.sleep(HEALTH_INTERVAL_MS, closed.signal).catch(() => {}) // the session has ended
+      if (closed.signal.aborted) return
+      using _timeout = this.clock.after(HEALTH_TIMEOUT_MS, () => connection.close())
+      await connection.ask(Health.Check, {}, closed.signal).catch(() => {}) // an error is an answer too
+    }
   }
 
   /** A session by its id. Waits if it is not there yet. @throws notFound `noSession` */

@@ -9,12 +9,13 @@ import {
 } from '#proto/buildkit'
 import { platformText } from '../../build/index.js'
 import { digestOf } from '../../common/index.js'
+import { withoutUrlCredentials } from '../../common/redact.js'
 import { hostPlatform } from '../../runtime/index.js'
 import type { Build } from '../build/build.js'
 import { statusParts } from '../build/progress-log.js'
-import { provenanceOf, withoutPassword } from '../build/provenance.js'
+import { provenanceOf } from '../build/provenance.js'
 import { platformId } from '../build/result.js'
-import { statusOf } from '../build/status.js'
+import { statusOf, withRedactedSource } from '../build/status.js'
 import { timestamp } from '../wire/timestamp.js'
 import { withoutSecrets } from './redact.js'
 import { packStatus } from './status-blob.js'
@@ -62,17 +63,25 @@ export function completedBuild(
     return BlobRecord.create({ mediaType, digest, size: content.length, annotations })
   }
   const reported = build.progress.takeReported()
-  const { warnings } = reported
-  const vertexes = reported.vertexes.map((v) => ({ ...v, name: withoutPassword(v.name) }))
+  const warnings = reported.warnings.map(({ info, ...warning }) => ({
+    ...warning,
+    info: info && { ...info, data: Buffer.from(withoutUrlCredentials(Buffer.from(info.data).toString())) },
+  }))
+  const vertexes = reported.vertexes.map((v) => ({
+    ...v,
+    name: withoutUrlCredentials(v.name),
+    error: withoutUrlCredentials(v.error),
+  }))
   const record = {
     ...runningRecord(build, startedMs),
     completed: timestamp(endedMs),
-    logs: add(LOGS_TYPE, packStatus(statusParts({ ...reported, vertexes }))),
+    logs: add(LOGS_TYPE, packStatus(statusParts({ ...reported, vertexes, warnings }))),
     warnings: warnings.length,
   }
   if (error) {
-    const { code, message, details } = statusOf(error)
-    const all = [...details, ...failedStep(vertexes)]
+    const { code, message: whole, details } = statusOf(error)
+    const message = withoutUrlCredentials(whole)
+    const all = [...details.flatMap(withRedactedSource), ...failedStep(vertexes)]
     record.error = RpcStatus.create({ code, message })
     record.externalError = add(ERROR_TYPE, RpcStatus.encode({ code, message, details: all }))
   }

@@ -1,5 +1,5 @@
 import { isSecretName } from '../../build/frontend/stage-plan.js'
-import { withoutPassword } from '../build/provenance.js'
+import { withoutUrlCredentials } from '../../common/redact.js'
 
 type Attributes = Readonly<Record<string, string>>
 
@@ -13,7 +13,7 @@ export const withoutSecrets = (attributes: Attributes): Record<string, string> =
   Object.fromEntries(
     Object.entries(attributes).map(([key, value]) => {
       if (key === 'cache-imports') return [key, cachesWithoutSecrets(value)]
-      return [key, isHidden(key) ? REDACTED : withoutPassword(value)]
+      return [key, isHidden(key) ? REDACTED : withoutUrlCredentials(value)]
     }),
   )
 

@@ -14,10 +14,12 @@ import {
 } from '#proto/buildkit'
 import type { CacheRecord, Solver } from '../../build/index.js'
 import { ShoalError, unimplemented } from '../../common/index.js'
+import type { Build, BuildRequest } from '../build/build.js'
 import type { Builds } from '../build/builds.js'
 import { checkRequest, NO_STACK } from '../build/deployer-rules.js'
 import { checkFrontend } from '../build/frontends.js'
-import type { BuildKit, BuildKitOptions, Deployer } from '../contract.js'
+import { summaryOf } from '../build/summary.js'
+import type { BuildKit, BuildKitOptions, Deployer, SuperviseBuild } from '../contract.js'
 import type { History } from '../history/history.js'
 import { timestamp } from '../wire/timestamp.js'
 import { cacheFilter, pruneFilters } from './cache-filter.js'
@@ -33,7 +35,10 @@ export class Control {
     private readonly cache: Pick<BuildKit, 'usage' | 'prune'>,
     private readonly solver: Pick<Solver, 'platforms'>,
     private readonly history: Pick<History, 'progressOf'>,
-    private readonly o: BuildKitOptions & { readonly deployer?: Deployer },
+    private readonly o: BuildKitOptions & {
+      readonly deployer?: Deployer | undefined
+      readonly supervise?: SuperviseBuild
+    },
   ) {}
 
   readonly handlers = {
@@ -82,7 +87,7 @@ export class Control {
       throw unimplemented('foreignGraph', 'this engine builds Dockerfiles only: LLB graphs are not supported')
     const exporters =
       r.exporters.length === 0 && r.exporter ? [{ type: r.exporter, attributes: r.exporterAttributes }] : r.exporters
-    const request = {
+    const request: BuildRequest = {
       ref: r.ref,
       isInternal: r.internal,
       session: r.session,
@@ -96,21 +101,30 @@ export class Control {
       hasPolicySession: r.sourcePolicySession !== '',
       body: null,
     }
-    const { deployer } = this.o
-    const stack = deployer ? checkRequest(request, deployer.defaultStack) : null
-    const policy = deployer && (stack === null ? NO_STACK : await deployer.policyOf(stack))
-    return this.builds.run({ ...request, policy }, async (build, verdict) => {
-      const stop = (): void => build.abort(new ShoalError('cancelled', 'cancelled', 'context canceled'))
-      call.once('cancelled', stop)
-      if (call.cancelled) stop()
-      refusePolicies(r)
-      if (r.frontend !== '') {
-        checkFrontend(r.frontend, r.frontendAttributes)
-        refusePolicySession(build.request, r.frontendAttributes, r.frontendInputs)
-      }
-      const { outcome } = await (r.frontend === '' ? verdict : build.plan(r.frontendAttributes))
-      return ControlSolveResponse.create({ exporterResponse: outcome ? { ...(await build.finish(outcome)) } : {} })
-    })
+    const { deployer, supervise } = this.o
+    let started: Build | null = null
+    const run = async (signal?: AbortSignal): Promise<ControlSolveResponse> => {
+      const stack = deployer ? checkRequest(request, deployer.defaultStack) : null
+      const policy = deployer && (stack === null ? NO_STACK : await deployer.policyOf(stack))
+      return this.builds.run({ ...request, policy }, async (build, verdict) => {
+        started = build
+        const stop = (): void => build.abort(new ShoalError('cancelled', 'cancelled', 'context canceled'))
+        call.once('cancelled', stop)
+        if (call.cancelled) stop()
+        signal?.throwIfAborted()
+        signal?.addEventListener('abort', () => build.abort(signal.reason), { once: true })
+        refusePolicies(r)
+        if (r.frontend !== '') {
+          checkFrontend(r.frontend, r.frontendAttributes)
+          refusePolicySession(build.request, r.frontendAttributes, r.frontendInputs)
+        }
+        const { outcome } = await (r.frontend === '' ? verdict : build.plan(r.frontendAttributes))
+        return ControlSolveResponse.create({ exporterResponse: outcome ? { ...(await build.finish(outcome)) } : {} })
+      })
+    }
+    // buildx opens an internal build to ask for capabilities. A deployer could run commands in one.
+    const isProbe = r.internal && exporters.length === 0 && !deployer
+    return supervise && !isProbe ? supervise(() => summaryOf(request, started), run) : run()
   }
 
   async #prune(r: PruneRequest, write: (m: UsageRecord) => Promise<void>): Promise<void> {

@@ -1,8 +1,9 @@
 // A deployer's builds on a real engine. All addresses belong to the test's own namespace, which has no route out.
 import { execFileSync } from 'node:child_process'
 import { symlinkSync } from 'node:fs'
+import { availableParallelism, constants } from 'node:os'
 import { join } from 'node:path'
-import type { Plan, Step } from '../../../src/build/graph.js'
+import type { HttpStep, Plan, Step } from '../../../src/build/graph.js'
 import { bind, cacheMount, copy, image, local, path, plan, run } from './plans.js'
 import { named, ran, solverLab } from './solver-lab.js'
 
@@ -10,6 +11,19 @@ const { it, lab } = solverLab()
 
 const [OPEN, DENIED, LINK_LOCAL] = ['198.51.100.1', '192.0.2.1', '169.254.7.7']
 const POLICY = { isolatedStacks: ['shop', 'bank'] }
+/** Prints the errors of fallocate(2), of FS_IOC_RESVSP64, and of an ordinary ioctl. */
+const PROBE = `#define _GNU_SOURCE
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/ioctl.h>
+int main(void) {
+  int fd = open("/file", O_CREAT | O_WRONLY, 0600), count;
+  long long range[6] = {0, 0, 4096};
+  printf("%d ", fallocate(fd, 0, 0, 4096) ? errno : 0);
+  printf("%d ", ioctl(fd, _IOW('X', 42, range), range) ? errno : 0);
+  printf("%d", ioctl(fd, FIONREAD, &count) ? errno : 0);
+}`
 const of = (stack: string) => ({ scope: { stack }, files: ['out'] })
 const command = (script: string, over = {}): Plan => plan([image('base:1'), run(0, script, over)])
 
@@ -80,7 +94,9 @@ it('commands have limits of memory and file size, and run one at a time', async 
   const scope = { stack: 'shop', memoryBytes: 32 * 2 ** 20, diskBytes: 2 ** 20 }
   const allocate = (size: string): Plan => command(`dd if=/dev/zero of=/dev/null bs=${size} count=1`)
   t.is((await lab.build(allocate('8M'), { scope })).error, null)
-  t.is((await lab.build(allocate('64M'), { scope })).error?.fields.exitCode, 137)
+  const { error } = await lab.build(allocate('64M'), { scope })
+  t.is(error?.fields.exitCode, 137)
+  t.regex(error!.message, /killed by the build's memory limit of 32 ?MiB/)
   t.is((await lab.build(command('dd if=/dev/zero of=/big bs=1k count=512'), { scope })).error, null)
   const large = command('ulimit -f unlimited; dd if=/dev/zero of=/big bs=1k count=2048')
   t.is((await lab.build(large, { scope })).error?.code, 'commandFailed')
@@ -91,6 +107,53 @@ it('commands have limits of memory and file size, and run one at a time', async 
   t.deepEqual(
     both.map(({ error }) => error),
     [null, null],
+  )
+})
+
+it("the kernel kills any build before a task, and all deployers' commands share one limit", async (t) => {
+  const score = command('cat /proc/self/oom_score_adj >/out')
+  for (const options of [{ files: ['out'] }, of('shop')]) t.is((await lab.build(score, options)).files.out, '1000\n')
+
+  // Each holds 40 MiB until it is killed or cancelled.
+  const hold = command('mkfifo /p; sleep 1d </p & exec dd if=/dev/zero bs=40M count=1 of=/p')
+  const limits = { memoryBytes: 64 * 2 ** 20, sharedMemoryBytes: 64 * 2 ** 20 }
+  const builds = ['shop', 'bank'].map((stack) => lab.build(hold, { id: stack, scope: { stack, ...limits } }))
+  const { error } = await Promise.race(builds)
+  t.regex(error!.message, /memory limit of 64 ?MiB that all deployers' builds on this manager share/)
+  for (const id of ['shop', 'bank']) await lab.host.call('cancel', id)
+  await Promise.all(builds)
+})
+
+it("a deployer's command cannot preallocate disk space, and an admin's can", async (t) => {
+  const files = { files: ['out'] }
+  const context = lab.folder('preallocate', { 'probe.c': PROBE })
+  execFileSync('cc', ['-static', '-o', 'probe', 'probe.c'], { cwd: context })
+  const probe = plan([image('base:1'), local(), run(0, '/m/probe >/out', { mounts: [bind(1, '/', '/m')] })])
+  const client = { folders: { context } }
+  t.is((await lab.build(probe, { ...files, client })).files.out, '0 0 0')
+  t.is(
+    (await lab.build(probe, { ...of('shop'), client })).files.out,
+    `${constants.errno.EOPNOTSUPP} ${constants.errno.EPERM} 0`,
+  )
+})
+
+it("commands that do not end delay only their own stack's, which say what they wait for", async (t) => {
+  const count = Math.max(2, availableParallelism())
+  const stacks = Array.from({ length: count }, (_, i) => `pr-${i}`)
+  await lab.host.call('applyPolicy', { isolatedStacks: ['shop', 'bank', ...stacks] })
+  const hung = stacks.map((stack) =>
+    lab.build(command(`echo started ${stack}.; sleep 1d`), { id: stack, scope: { stack } }),
+  )
+  for (const stack of stacks) await lab.host.call('untilSaid', `started ${stack}.`)
+  const waiting = lab.build(command('echo second'), of('pr-0'))
+  t.is((await lab.build(command('echo of a deployer'), of('shop'))).error, null)
+  t.is((await lab.build(command('sleep 1.5'))).error, null)
+  for (const stack of stacks) await lab.host.call('cancel', stack)
+  await Promise.all(hung)
+  const { vertices } = await waiting
+  t.regex(
+    vertices.flatMap(({ statuses }) => statuses).join(),
+    /waiting for other commands of stack pr-0, .*started pr-0/,
   )
 })
 
@@ -136,6 +199,12 @@ it("RUN, ADD and git reach only what the stack's tasks reach, also by a redirect
     }
     t.deepEqual(await lab.host.call('served'), [], kind)
   }
+
+  await lab.build(
+    added({ ...(plans.http(at(OPEN)).steps[0] as HttpStep), url: `${at(OPEN)}/out?sig=t0ken` }),
+    of('shop'),
+  )
+  t.notRegex(JSON.stringify(await lab.host.call('usage')), /t0ken/)
 
   git('update-index', '--add', '--cacheinfo', `160000,${git('rev-parse', 'HEAD').trim()},lib`)
   for (const [url, refusal] of [

@@ -49,9 +49,16 @@ export interface ClientData {
 }
 
 /** The limits of a deployer's build. */
-export type ScopeData = Pick<BuildScope, 'stack'> & Partial<Pick<BuildScope, 'memoryBytes' | 'diskBytes'>>
+export type ScopeData = Pick<BuildScope, 'stack'> &
+  Partial<Pick<BuildScope, 'memoryBytes' | 'sharedMemoryBytes' | 'diskBytes'>>
 
-const DEFAULT_SCOPE = { memoryBytes: 2 ** 28, nanoCpus: 1e9, diskBytes: 2 ** 28, mayUseLocalImage: async () => true }
+const DEFAULT_SCOPE = {
+  memoryBytes: 2 ** 28,
+  sharedMemoryBytes: 2 ** 28,
+  nanoCpus: 1e9,
+  diskBytes: 2 ** 28,
+  mayUseLocalImage: async () => true,
+}
 
 export interface Vertex {
   readonly name: string

@@ -38,7 +38,7 @@ async function describe(
   const { layers } = c.tree
   const top = layers.at(-1)!
   const createdMs = createdMsOf(parts, c.tree, o.results)
-  const { diffId, blob } = await parts.places.run(() => packedLayer(parts.store, lease, top, o.format), o.signal)
+  const { diffId, blob } = await parts.packing.run(() => packedLayer(parts.store, lease, top, o.format), o.signal)
   const below = isAlone ? null : (chainIds(await diffIdsOf(parts.store, layers.slice(0, -1))).at(-1) ?? '')
   return { definition, name, diffId, blob: layerAs(blob, o.format.hasOciTypes), below, createdMs }
 }

@@ -69,7 +69,7 @@ class ImageWriter {
     const { format } = o
     const solved = m.solved as SolvedPlan
     const packed = await Promise.all(
-      solved.tree.layers.map((l) => parts.places.run(() => packedLayer(parts.store, lease, l, format), o.signal)),
+      solved.tree.layers.map((l) => parts.packing.run(() => packedLayer(parts.store, lease, l, format), o.signal)),
     )
     const { createdMs, plan } = solved
     const diffIds = packed.map((p) => p.diffId)

@@ -4,6 +4,7 @@ import { CACHE_MODE, type RunMount } from '../../graph.js'
 import { selectionArgs } from '../content-hash.js'
 import type { SolverDeps, StepRun } from '../deps.js'
 import { lockAll, withLock } from '../locks.js'
+import type { OnWait } from '../step-queue.js'
 import { digestOfJson, type Tree } from '../tree.js'
 import { withView } from './copy.js'
 
@@ -34,12 +35,16 @@ const keyOf = (mount: CacheMount, first: Tree, number: number): string => {
 }
 
 /** Waits until no other build uses the `locked` cache mounts of a step. Resolves with a function that releases them. */
-export const lockCaches = ({ parts, signal }: StepRun, mounts: readonly RunMount[]): Promise<() => void> =>
-  lockAll(
-    parts.locks,
-    mounts.flatMap((m) => (m.type === 'cache' && m.sharing === 'locked' ? [`mount ${m.id}`] : [])),
-    signal,
-  )
+export function lockCaches(
+  { parts, signal }: StepRun,
+  mounts: readonly RunMount[],
+  onWait: OnWait,
+): Promise<() => void> {
+  const ids = mounts.flatMap((m) => (m.type === 'cache' && m.sharing === 'locked' ? m.id : []))
+  const endWait = onWait(() => `another command that uses the locked cache mount ${ids.join(' or ')}`)
+  const keys = ids.map((id) => `mount ${id}`)
+  return lockAll(parts.locks, keys, signal).finally(endWait)
+}
 
 /**
  * Opens the directory of a cache mount, which is kept between builds. With the sharing mode `shared`, all builds use

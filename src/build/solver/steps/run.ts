@@ -1,6 +1,8 @@
 import { ShoalError } from '../../../common/index.js'
+import type { BuildCommandExit } from '../../../engine/index.js'
 import { type LayerDraft, treePaths } from '../../../runtime/index.js'
 import type { RunMount, RunStep } from '../../graph.js'
+import { outOfMemoryText } from '../../out-of-memory.js'
 import { contentDigest } from '../content-hash.js'
 import type { SolverDeps, StepRun } from '../deps.js'
 import { emulationHint } from '../platforms.js'
@@ -61,7 +63,7 @@ export async function run(
       { exitCode },
       { cause },
     )
-  let exitCode: number
+  let exit: BuildCommandExit
   try {
     const command = {
       rootfs: {
@@ -79,13 +81,12 @@ export async function run(
       network: step.network,
       extraHosts: step.extraHosts.map(({ host, ip }) => `${host}:${ip}`),
       shmBytes: step.shmSizeBytes,
-      // fallocate would fill the disk between two checks of its free space.
       ulimits: [...step.ulimits, ...(scope ? [{ name: 'fsize', soft: scope.diskBytes, hard: scope.diskBytes }] : [])],
       ...(scope && { limits: scope }),
       cgroupParent: step.cgroupParent,
       ...(step.hostname ? { hostname: step.hostname } : {}),
     }
-    exitCode = await parts.engine.runBuildCommand(command, { signal, onOutput })
+    exit = await parts.engine.runBuildCommand(command, { signal, onOutput })
   } catch (caught) {
     signal.throwIfAborted()
     const { code, message } = ShoalError.from(caught)
@@ -96,5 +97,8 @@ export async function run(
   } finally {
     await mounts.close()
   }
-  if (exitCode !== 0) throw failed(`exit code: ${exitCode}`, exitCode)
+  const { exitCode, exhausted } = exit
+  const killed = exhausted && outOfMemoryText(exhausted, scope)
+  if (exitCode !== 0) throw failed(`exit code: ${exitCode}${killed ? `: ${killed}` : ''}`, exitCode)
+  if (killed) onOutput('stderr', Buffer.from(`WARNING: ${killed}\n`))
 }

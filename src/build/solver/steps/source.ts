@@ -4,7 +4,7 @@ import { DownloadProxy } from '../../context/download-proxy.js'
 import type { OptionalProxy } from '../../context/remote.js'
 import type { GitStep, HttpStep, ImageStep, LocalStep } from '../../graph.js'
 import type { StepRun } from '../deps.js'
-import { withLock } from '../locks.js'
+import type { StepQueues } from '../step-queue.js'
 import type { Tree } from '../tree.js'
 import type { StepProgress } from '../vertices.js'
 import { fetchRepository } from './git.js'
@@ -12,13 +12,20 @@ import { fetchFile } from './http.js'
 import { openImage } from './image.js'
 import { receive } from './local.js'
 
+type FetchTree = (proxy: OptionalProxy) => Promise<Tree>
+
 /** Gets files that come from outside of the build. */
 export async function openSource(
   o: StepRun,
   step: ImageStep | LocalStep | HttpStep | GitStep,
-  lease: Lease,
-  progress: StepProgress,
+  { lease, progress, queues }: { readonly lease: Lease; readonly progress: StepProgress; readonly queues: StepQueues },
 ): Promise<Tree> {
+  const download = (fetchTree: FetchTree): Promise<Tree> => {
+    const { scope, clock } = o.parts
+    if (!scope) return fetchTree(undefined)
+    const queued = { name: step.name, signal: o.signal, onWait: progress.waitReporter(clock) }
+    return queues.downloads.run(queued, () => downloadForStack(o, scope.stack, fetchTree))
+  }
   switch (step.kind) {
     case 'image':
       progress.isCached = true
@@ -37,23 +44,19 @@ export async function openSource(
       return tree
     }
     case 'http':
-      return download(o, (proxy) => fetchFile(o, step, (n) => progress.status(step.filename, { current: n }), proxy))
+      return download((proxy) => fetchFile(o, step, (n) => progress.status(step.filename, { current: n }), proxy))
     case 'git':
-      return download(o, (proxy) => fetchRepository(o, step, proxy))
+      return download((proxy) => fetchRepository(o, step, proxy))
   }
 }
 
-/** Runs a download. Those of a deployer's stack run one at a time, each in a network namespace with the stack's policy. */
-function download({ parts, signal }: StepRun, fetchTree: (proxy: OptionalProxy) => Promise<Tree>): Promise<Tree> {
-  const { scope, engine, locks } = parts
-  if (!scope) return fetchTree(undefined)
-  return withLock(locks, 'downloads', signal, async () => {
-    await using network = await engine.openBuildNetwork(scope.stack)
-    await using proxy = await DownloadProxy.open(network)
-    return await fetchTree(proxy).catch((cause: unknown) => {
-      if (signal.aborted || proxy.failure === '') throw cause
-      const rule = `A deployer's build reaches only the addresses that the tasks of stack ${scope.stack} reach`
-      throw unavailable('downloadFailed', `${proxy.failure}. ${rule}`, {}, { cause })
-    })
+/** Runs a deployer's download in a network namespace with the stack's policy. */
+async function downloadForStack({ parts, signal }: StepRun, stack: string, fetchTree: FetchTree): Promise<Tree> {
+  await using network = await parts.engine.openBuildNetwork(stack)
+  await using proxy = await DownloadProxy.open(network)
+  return await fetchTree(proxy).catch((cause: unknown) => {
+    if (signal.aborted || proxy.failure === '') throw cause
+    const rule = `A deployer's build reaches only the addresses that the tasks of stack ${stack} reach`
+    throw unavailable('downloadFailed', `${proxy.failure}. ${rule}`, {}, { cause })
   })
 }
