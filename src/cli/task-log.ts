@@ -11,7 +11,7 @@ const BYTES_MAX = 5 * 1024 * 1024
 const TIMEOUT_MS = 3_000
 
 /**
- * Returns the lines that show why a task has failed, fit for a terminal. They are fetched from its node when needed: logs
+ * Returns the lines that show why a task has failed, fit for a terminal and without the task's values. They are fetched from its node when needed: logs
  * may hold secrets, and do not belong in the cluster's state and its backups. Without an answer in time there are none.
  */
 export async function taskLogExcerpt(api: Pick<Api, 'stream'>, taskId: string): Promise<string[]> {
@@ -20,7 +20,7 @@ export async function taskLogExcerpt(api: Pick<Api, 'stream'>, taskId: string): 
   let timer: NodeJS.Timeout | undefined
   const read = async (): Promise<void> => {
     stream = await api.stream('GET', `/tasks/${taskId}/logs`, {
-      query: { stdout: true, stderr: true, tail: SEARCHED_LINES },
+      query: { stdout: true, stderr: true, tail: SEARCHED_LINES, redact: true },
     })
     let bytes = 0
     for await (const chunk of stream as AsyncIterable<Buffer>) {

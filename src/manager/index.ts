@@ -55,6 +55,7 @@ export {
 } from './objects/index.js'
 export { isProjectService } from './objects/one-off.js'
 export type { Operation } from './objects/operation-contract.js'
+export { taskLogRedactor } from './objects/task-values.js'
 export { checkSlot, stopReason } from './one-off/index.js'
 export type { OperationStatus } from './operations/index.js'
 export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSource } from './problems/index.js'

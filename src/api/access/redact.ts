@@ -1,4 +1,4 @@
-// Removes from responses what a viewer may not read: environment values, config data, and the values of drivers'
+// Removes from responses what a viewer may not read: environment values, config data, the output of health checks, and the values of drivers'
 // options, which hold passwords of file servers and tokens of log servers. The names stay.
 
 import { isJsonObject } from '../../common/json-fields.js'
@@ -23,6 +23,8 @@ function redactField(field: string, value: unknown): unknown {
   if (USER_MAPS.has(field)) return value
   if (field === 'Env' && Array.isArray(value)) return value.map((entry: string) => `${entry.split('=')[0]}=`)
   if ((field === 'Options' || field === 'DriverOpts') && isJsonObject(value)) return withoutValues(value)
+  if (field === 'Health' && isJsonObject(value) && Array.isArray(value.Log))
+    return { ...value, Log: value.Log.map((check: Json) => ({ ...check, Output: '' })) }
   if (field === 'LogConfig' && isJsonObject(value) && isJsonObject(value.Config))
     return { ...value, Config: withoutValues(value.Config) }
   return redact(value)

@@ -1,5 +1,6 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { LogRequest, ObjectKind, type Task } from '#proto'
+import { type LogLine, LogRequest, ObjectKind, type Task } from '#proto'
+import { taskLogRedactor } from '../../manager/index.js'
 import { filterTask, isTaskVisible } from '../access/index.js'
 import { toListFilters } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
@@ -47,7 +48,8 @@ export function registerTasks(app: FastifyInstance, m: ApiModules): void {
 
   app.get<P>('/tasks/:id/logs', async (request, reply) => {
     const t = await task(request.params.id)
-    return sendLogs(m, request, reply, { serviceIds: [], taskIds: [t.id] }, t.spec?.container?.tty ?? false)
+    const redact = bool(request.query as Query, 'redact') ? taskLogRedactor(m.cluster.view(), t) : undefined
+    return sendLogs(m, request, reply, { serviceIds: [], taskIds: [t.id] }, t.spec?.container?.tty ?? false, redact)
   })
 }
 
@@ -61,6 +63,7 @@ export async function sendLogs(
   reply: FastifyReply,
   selector: { serviceIds: string[]; taskIds: string[]; stack?: string },
   tty: boolean,
+  redact: (line: LogLine) => LogLine = (line) => line,
 ): Promise<FastifyReply> {
   const q = request.query as Query
   const query = logQuery(q, m.clock.now())
@@ -92,7 +95,7 @@ export async function sendLogs(
   }
   for await (const r of responses) {
     for (const line of r.lines) {
-      const { data, attributes, timestamp } = line
+      const { data, attributes, timestamp } = redact(line)
       if (!(await write(line.stream === 2 ? 'stderr' : 'stdout', { time: timeJson(timestamp), data, attributes })))
         return reply
     }

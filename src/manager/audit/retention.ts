@@ -1,7 +1,8 @@
 import type { AuditEvent } from '#proto'
 
-/** The actions that come in large numbers: one for each object of a deploy, or for each forwarded connection. */
-const BULK_ACTION = /^(service|network|secret|config) (create|update|remove|compare|forward)$/
+/** The actions that come in large numbers: one for each object, build and read of variables of a deploy, or for each forwarded connection. */
+const BULK_ACTION =
+  /^((service|network|secret|config) (create|update|remove|compare|forward)|image build|stack env read)$/
 /** The part of a full log up to which those entries of one stack displace other entries. */
 const STACK_SHARE = 1 / 4
 

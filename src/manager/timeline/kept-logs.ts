@@ -8,6 +8,7 @@ import { TokenBuckets } from '../../common/token-bucket.js'
 import type { ApiModules } from '../feature/index.js'
 import { LOGS, segmentName } from '../history/index.js'
 import { stackOf } from '../objects/index.js'
+import { taskLogRedactor } from '../objects/task-values.js'
 import { namedNode } from './occurrence.js'
 import {
   CLUSTER_LOG_RATE,
@@ -27,7 +28,7 @@ import {
 
 type Modules = Pick<ApiModules, 'store' | 'history' | 'clock' | 'logger' | 'tailOf'>
 
-/** The last lines of failed tasks. A record's key is "TIME TASK ENTRY", and its owners are the stack and the service. */
+/** The last lines of failed tasks, without their values. A record's key is "TIME TASK ENTRY", and its owners are the stack and the service. */
 export class KeptLogs {
   readonly #rate: TokenBuckets
   readonly #clusterRate: TokenBuckets
@@ -55,7 +56,9 @@ export class KeptLogs {
     if (waiting >= LOG_READS_MAX || !this.#rate.take(serviceId)) return
     this.#waitingByNode.set(nodeId, waiting + 1)
     const node = namedNode(store.view(), nodeId)
-    const lines = await this.#reads.run(nodeId, () => this.#read(task))
+    // A rollback may remove the task's secrets before its log is read.
+    const redact = taskLogRedactor(store.view(), task)
+    const lines = await this.#reads.run(nodeId, () => this.#read(task, redact))
     if (this.#reads.isHeld(nodeId)) this.#waitingByNode.set(nodeId, this.#waitingByNode.get(nodeId)! - 1)
     else this.#waitingByNode.delete(nodeId)
     if (lines.length === 0) return
@@ -132,7 +135,7 @@ export class KeptLogs {
       await this.modules.clock.sleep(1000 / CLUSTER_LOG_RATE.perSecond, stopped).catch(() => {}) // the manager stops
   }
 
-  async #read(task: Task): Promise<LogLine[]> {
+  async #read(task: Task, redact: (line: LogLine) => LogLine): Promise<LogLine[]> {
     const { clock, logger, tailOf } = this.modules
     const stopped = this.#stopped.signal
     await this.#starts.run(() => this.#waitForClusterRate())
@@ -142,8 +145,10 @@ export class KeptLogs {
       const signal = AbortSignal.any([stopped, request.signal])
       try {
         const lines: LogLine[] = []
-        for await (const response of tailOf(task, SEARCHED_LINES, signal))
-          if (lines.push(...response.lines.slice(-SEARCHED_LINES).map(sanitized)) >= SEARCHED_LINES) break
+        for await (const response of tailOf(task, SEARCHED_LINES, signal)) {
+          const received = response.lines.slice(-SEARCHED_LINES).map((line) => sanitized(redact(searchedPart(line))))
+          if (lines.push(...received) >= SEARCHED_LINES) break
+        }
         if (!signal.aborted) return bounded(lines, task)
       } catch (e) {
         logger.debug('failed to read the log of a failed task', { taskId: task.id, error: ShoalError.from(e).message })
@@ -174,6 +179,9 @@ function withoutRepeats(logs: readonly KeptLog[]): KeptLog[] {
     withDistinctErrors([log, last], ({ lines }) => lines.map(textOf)).length === 1
   return [...(repeatsLast(distinct.at(-1)!) ? distinct.slice(0, -1) : distinct).slice(0, EARLIER_LOGS_MAX), last]
 }
+
+/** Returns the part of a line in which values are replaced. It goes beyond what is kept, so that the cut splits no value. */
+const searchedPart = (line: LogLine): LogLine => ({ ...line, data: line.data.subarray(0, 4 * LOG_LINE_BYTES_MAX) })
 
 /** Returns a line of bounded length with a line end, and with nothing else that the node has sent. */
 function sanitized({ timestamp, stream, data: whole }: LogLine): LogLine {

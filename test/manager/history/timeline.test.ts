@@ -2,6 +2,7 @@ import test from 'ava'
 import {
   BackupJob,
   BackupRun,
+  ContainerSpec,
   Deployment,
   DeploymentState,
   JobResult,
@@ -10,7 +11,11 @@ import {
   RestartCondition,
   RestartPolicy,
   RestoreSource,
+  Secret,
+  SecretSpec,
   ServiceAction,
+  StackEnv,
+  StoredVariable,
   TaskState,
   Volume,
   VolumeMove,
@@ -222,6 +227,33 @@ test("a crash loop of 1,000 tasks is one entry, and leaves another service's ent
   const keptOf = async (id: string) => [...(await m.running.get('n2')!.keptLogs([id], 0)).values()]
   t.is((await keptOf(noisy)).length, 10)
   t.is(Buffer.from((await keptOf(quiet))[0]!.lines[0]!.data).toString(), `last words of ${c.tasks(quiet)[0]!.id}\n`)
+})
+
+test('the kept lines of a failed task have the names of its variables, secrets and stored variables', async (t) => {
+  const { c, m } = await start()
+  m.tailOf = async function* () {
+    yield response(`${'x'.repeat(1020)}k3y-0f-the-api`)
+    yield response('error: cannot connect to postgres://app:swordfish@db/app with swordfish in debug mode')
+  }
+  await c.store.update((tx) => {
+    tx.create('secret', Secret.create({ id: 's', spec: SecretSpec.create({ data: Buffer.from('k3y-0f-the-api\n') }) }))
+    tx.create(
+      'stackEnv',
+      StackEnv.create({ id: 'shop', variables: [StoredVariable.create({ name: 'DB_PASSWORD', value: 'swordfish' })] }),
+    )
+  })
+  const container = ContainerSpec.create({
+    image: 'crash',
+    env: ['DATABASE_URL=postgres://app:swordfish@db/app', 'MODE=debug'],
+    secrets: [{ secretId: 's', secretName: 'api', target: null }],
+  })
+  const annotations = { name: 'shop_web', labels: { 'com.docker.stack.namespace': 'shop' } }
+  const id = await c.createService('shop_web', { task: { ...NO_RESTART, container }, spec: { annotations } })
+  await c.clock.advance(8000)
+  const [log] = (await m.running.get('n2')!.keptLogs([id], 0)).values()
+  const [cut, line] = log!.lines.map(({ data }) => Buffer.from(data).toString())
+  t.regex(cut!, /x<api…\n$/)
+  t.is(line, 'error: cannot connect to <DATABASE_URL> with <DB_PASSWORD> in debug mode\n')
 })
 
 test('when the tasks of many services fail at once, a hundred logs are read at once, and the others later', async (t) => {
