@@ -60,6 +60,7 @@ import { registerRaftStatus } from './routes/raft-status.js'
 import { registerRebalance } from './routes/rebalance.js'
 import { registerRegistries } from './routes/registries.js'
 import { registerRestorePoints } from './routes/restore-points.js'
+import { registerRunningBuilds } from './routes/running-builds.js'
 import { registerSecretConfigVersions } from './routes/secret-config-versions.js'
 import { registerSecrets } from './routes/secrets.js'
 import { registerServiceForward } from './routes/service-forward.js'
@@ -84,6 +85,7 @@ import { registerVolumeCopies } from './routes/volume-copies.js'
 import { registerVolumeFiles } from './routes/volume-files.js'
 import { registerVolumeSources } from './routes/volume-sources.js'
 import { registerVolumes } from './routes/volumes.js'
+import { RunningBuilds } from './running-builds.js'
 import { atLeast, releaseRequest } from './streams.js'
 import { unknownPath } from './unknown-path.js'
 import { readUpgradeBody } from './upgrade-body.js'
@@ -245,8 +247,10 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerDistribution(app, modules)
   registerProjectFiles(app, modules)
   registerStackPlanning(app, modules)
-  registerBuild(app, modules)
-  registerBuildKit(app, modules)
+  const builds = new RunningBuilds(modules)
+  registerBuild(app, modules, builds)
+  registerBuildKit(app, modules, builds)
+  registerRunningBuilds(app, modules, builds)
   registerNetworks(app, modules)
   registerVolumes(app, modules)
   if (modules.backups) registerBackups(app, modules, modules.backups)

@@ -268,6 +268,7 @@ test.serial("a deployer enters only its own stack's containers, and none with fo
   // Its task is on another node.
   t.is((await team.ask('ci', 'POST', '/containers/shop_socket.1/exec', { Cmd: ['sh'] })).status, 403)
 
+  t.like(await team.ask('ci', 'GET', '/containers/shop_own/archive?path=/'), { status: 200, text: 'archive' })
   const exec = (user: 'ci' | 'admin', more: Json = {}) =>
     team.ask(user, 'POST', '/containers/shop_own/exec', { Cmd: ['sh'], ...more })
   for (const key of ['Privileged', 'privileged']) t.regex(message(await exec('ci', { [key]: true })), /Privileged/)

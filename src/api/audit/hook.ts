@@ -167,7 +167,7 @@ export function registerAudit(
 }
 
 /** Null unless this node is a manager. */
-function auditLogOf(m: ApiModules): AuditLog | null {
+export function auditLogOf(m: ApiModules): AuditLog | null {
   try {
     return m.cluster.nodeProxy() ? m.cluster.features().audit : null
   } catch {
@@ -187,7 +187,8 @@ function resultOf(request: FastifyRequest, action: Action, status: number): stri
   return status < 400 ? 'ok' : 'failed'
 }
 
-function rethrowNotAudited(caught: unknown): never {
+/** Throws the error of a request whose entry could not be committed. */
+export function rethrowNotAudited(caught: unknown): never {
   const { kind, message } = ShoalError.from(caught)
   const text = `the request was not carried out, because its audit entry could not be stored: ${message}`
   throw new ShoalError(kind, 'notAudited', text, {}, { cause: caught })

@@ -1,9 +1,14 @@
 import { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { BuildMessage, BuildRequest } from '../../build/index.js'
+import { COMPOSE_PROJECT_LABEL } from '../../common/api/compose-host.js'
 import { invalid, parseNonNegativeDuration } from '../../common/index.js'
+import { stackOfImage } from '../../common/rules/stack-image.js'
 import type { HostConfig } from '../../engine/index.js'
 import { parsePlatform, type RegistryAuth } from '../../runtime/index.js'
+import { builtObjects } from '../audit/builds.js'
+import { reportObjects } from '../audit/report.js'
+import { clientOf } from '../audit/subject.js'
 import { parseClientJson } from '../client-json.js'
 import type { ApiModules } from '../contract.js'
 import { progress } from '../progress.js'
@@ -11,6 +16,7 @@ import { pruneEvent } from '../prune.js'
 import { bool, Filters, int, int64, list, type Query, text } from '../query.js'
 import { stringList, stringMap, ulimitList } from '../query-json.js'
 import { clientAgent } from '../registry-auth.js'
+import type { RunningBuilds } from '../running-builds.js'
 import { atLeast, bodyOf } from '../streams.js'
 import { buildWithSession } from './buildkit.js'
 
@@ -21,14 +27,30 @@ const PRUNE_FILTERS = [
 ]
 
 /** Builds by the classic builder, and BuildKit's cache. */
-export function registerBuild(app: FastifyInstance, m: ApiModules): void {
+export function registerBuild(app: FastifyInstance, m: ApiModules, builds: RunningBuilds): void {
+  /** Sends a build's progress, and lists the build while it runs. */
+  const withProgress: typeof progress = (request, reply, run) => {
+    const q = request.query as Query
+    const images = list(q, 't').filter(Boolean)
+    const stack =
+      images.map(stackOfImage).find(Boolean) ?? stringMap(q, 'labels', 'labels')[COMPOSE_PROJECT_LABEL] ?? ''
+    reportObjects(request, builtObjects({ images, stack }))
+    return progress(request, reply, (send, gone) =>
+      builds.run(
+        clientOf(request, false).user,
+        () => ({ stack, images, steps: [] }),
+        (cancelled) => run(send, AbortSignal.any([gone, cancelled])),
+      ),
+    )
+  }
+
   app.post('/build', async (request, reply) => {
     const q = request.query as Query
-    if (text(q, 'version') === '2') return buildWithSession(request, reply, m.buildkit)
+    if (text(q, 'version') === '2') return buildWithSession(request, reply, m.buildkit, withProgress)
     const wanted = buildRequest(request, m.facts.experimental)
     const isQuiet = bool(q, 'q')
     const hasAux = atLeast(request.apiVersion, '1.30')
-    return progress(request, reply, async (send, signal) => {
+    return withProgress(request, reply, async (send, signal) => {
       // With `q`, the output is shown only if the build fails.
       const kept: BuildMessage[] = []
       const onMessage = (message: BuildMessage): void => {

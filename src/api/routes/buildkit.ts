@@ -1,19 +1,26 @@
 import { randomUUID } from 'node:crypto'
 import type { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import type { BuildKit, ExporterRequest, HttpBuild } from '../../buildkit/index.js'
+import type { BuildKit, ExporterRequest, HttpBuild, SuperviseBuild } from '../../buildkit/index.js'
 import { invalid, ShoalError } from '../../common/index.js'
+import { auditBuild } from '../audit/builds.js'
+import { clientOf } from '../audit/subject.js'
 import { deployerOf } from '../build-policy.js'
 import type { ApiModules } from '../contract.js'
-import { progress } from '../progress.js'
+import type { progress } from '../progress.js'
 import { bool, type Query, text } from '../query.js'
 import { json, stringList, stringMap, ulimitList } from '../query-json.js'
+import type { RunningBuilds } from '../running-builds.js'
 import { bodyOf, drained, switchTo } from '../streams.js'
 
 /** The two calls of BuildKit's clients. Both connections continue as HTTP/2, one in each direction. */
-export function registerBuildKit(app: FastifyInstance, m: ApiModules): void {
+export function registerBuildKit(app: FastifyInstance, m: ApiModules, builds: RunningBuilds): void {
   app.post('/grpc', async (request, reply) => {
-    m.buildkit.serve(await switchTo('h2c', request, reply), deployerOf(m, request.scope))
+    const { caller, scope } = request
+    const client = { caller, scope, ...clientOf(request, false) }
+    const supervise: SuperviseBuild = (summary, build) =>
+      auditBuild(m, client, summary, () => builds.run(client.user, summary, build))
+    m.buildkit.serve(await switchTo('h2c', request, reply), { deployer: deployerOf(m, scope), supervise })
   })
   app.post('/session', async (request, reply) => {
     m.buildkit.checkSession(request.headers)
@@ -31,10 +38,11 @@ export async function buildWithSession(
   request: FastifyRequest,
   reply: FastifyReply,
   buildkit: BuildKit,
+  withProgress: typeof progress,
 ): Promise<FastifyReply> {
   const q = request.query as Query
   const id = text(q, 'buildid')
-  return progress(request, reply, async (send, signal) => {
+  return withProgress(request, reply, async (send, signal) => {
     // A context on standard input comes by a second request, whose id is that of the build.
     if (id.startsWith(`${UPLOAD}:`)) return buildkit.upload(id.slice(UPLOAD.length + 1), bodyOf(request), signal)
     const { 'content-length': length = '0', 'transfer-encoding': encoding } = request.headers

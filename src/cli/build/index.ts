@@ -8,6 +8,7 @@ import { humanSize } from '../format/units.js'
 import { showProgress } from '../progress.js'
 import { registryConfigHeader } from '../registry-auth.js'
 import { type BuildFlags, buildFlags, onlyBuildKit, onlyClassic } from './flags.js'
+import { registerRunningBuilds } from './running.js'
 
 /** Registers `build`. With `secretVariables`, secrets are read from these instead of the process's environment. */
 export function registerBuild(parent: Command, cli: Cli, secretVariables?: NodeJS.ProcessEnv): void {
@@ -127,6 +128,7 @@ const buildArgs = (all: readonly string[] = []): Record<string, string | null> =
 export function registerBuilder(parent: Command, cli: Cli): void {
   registerBuild(parent, cli)
   pruneCommand(parent, cli)
+  registerRunningBuilds(parent, cli)
 }
 
 interface PruneFlags {

@@ -130,6 +130,7 @@ test("another stack's objects are refused by name, id and id prefix", async (t) 
     ...[task, task.slice(0, 8), 'bank_web.1'].flatMap((name) => [`GET /tasks/${name}`, `GET /tasks/${name}/logs`]),
     ...['json', 'logs', 'stats'].map((verb) => `GET /containers/bank_web.1/${verb}`),
     'POST /containers/bank_web.1/exec',
+    ...['GET', 'PUT'].map((method) => `${method} /containers/bank_web.1/archive?path=/`),
     ...['network', 'secret', 'config'].flatMap((kind) =>
       ['GET', 'DELETE'].map((method) => `${method} /${kind}s/bank_${kind === 'network' ? 'net' : kind}`),
     ),
@@ -289,6 +290,11 @@ test("a viewer gets no values of a network's options, or of the swarm's default 
     Swarm: { Cluster: { Spec: { TaskDefaults: { LogDriver: { Name: 'splunk', Options: { token } } } } } },
   })
   t.deepEqual(ROUTE_TABLE.get('GET /info')!.filter?.(info('hunter2') as never, scopeOfShop()), info(''))
+})
+
+test("a viewer gets the results of a container's health checks without their output", (t) => {
+  const State = { Health: { Status: 'unhealthy', Log: [{ ExitCode: 1, Output: 'bad key s3cr3t' }] } }
+  t.deepEqual(redact({ State }).State.Health, { Status: 'unhealthy', Log: [{ ExitCode: 1, Output: '' }] })
 })
 
 test('redaction keeps labels, whatever their names', (t) => {

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers'
 import { connect as connectTls } from 'node:tls'
 import { type Api, type ApiModules, createApi } from '../../../src/api/index.js'
 import { bindUser } from '../../../src/cli/system/bind-user.js'
-import { type Clock, notFound, nullLogger, systemClock } from '../../../src/common/index.js'
+import { type Clock, notFound, nullLogger, systemClock, unlessAborted } from '../../../src/common/index.js'
 import type { EngineEvent } from '../../../src/engine/index.js'
 import type { LabManager } from '../../manager/lab.js'
 
@@ -52,8 +52,14 @@ export class Client {
 export class ManagerApi {
   /** What `GET /events` sends. */
   readonly events: EngineEvent[] = []
+  /** What the engine says of its images, by name. */
+  readonly images = new Map<string, { readonly project: string }>()
   readonly root = new Client(async () => connect(this.#path('root')))
   readonly discovery = new Client(async () => connect(this.#path('discovery')))
+  /** The classic builder. Its builds run until they are cancelled. */
+  readonly builder = {
+    build: (_: unknown, { signal }: { signal: AbortSignal }) => unlessAborted(new Promise(() => {}), signal),
+  }
   #api!: Api
 
   private constructor(private readonly at: LabManager) {}
@@ -112,7 +118,7 @@ export class ManagerApi {
         },
       },
       networks: { networks: () => [], endpoints: () => [], requireDriver: async () => {} },
-      images: { get: async () => null },
+      images: { get: async () => null, identify: async (name: string) => this.images.get(name) ?? null },
       volumes: { copies: {} },
       events: { subscribe: () => events },
     }
@@ -127,6 +133,7 @@ export class ManagerApi {
     return {
       authorizers: () => [],
       backups: {},
+      builder: this.builder,
       engine,
       cluster,
       facts,

@@ -3,6 +3,7 @@ import { resolve } from 'node:path'
 import test from 'ava'
 import { ManagerLab } from '../../manager/lab.js'
 import { run } from '../../support/run.js'
+import { until } from '../../support/until.js'
 import { inStack, type Json, serviceBody } from '../team.js'
 import { type Client, ManagerApi } from './kit.js'
 
@@ -102,6 +103,36 @@ test.serial('a grant of root says so where it is proposed and given', async (t) 
 test.serial("a stack's image is not for other stacks", async (t) => {
   t.regex(await create('pr-2_web', { container: { Image: 'stack.shoal/shop/web:1' } }), /belongs to stack shop/)
   t.regex(await refusal('GET', '/distribution/stack.shoal/bank/web:1/json'), /does not belong/)
+  t.regex(await refusal('GET', '/distribution/sha256:e/json'), /by its ID/)
+
+  await api.root.ok('POST', '/services/create', serviceBody('bank_site'))
+  for (const name of ['bank-web', 'e:latest']) api.images.set(name, { project: 'bank' })
+  for (const route of ['', '/user', '/volumes', '/migrations']) {
+    const read = (image: string) => refusal('GET', `/shoal/stacks/shop/image${route}?reference=${image}`)
+    for (const image of ['bank-web', 'stack.shoal/bank/web']) t.regex(await read(image), /belongs to another stack/)
+    t.regex(await read('e'), /image e:latest belongs/)
+    for (const id of ['sha256:e', 'e'.repeat(64)]) t.regex(await read(id), /image ID/)
+  }
+})
+
+test.serial('an admin lists and cancels a build', async (t) => {
+  const building = api.root.call('POST', '/build?t=stack.shoal/shop/web')
+  const listed = await until('the build runs', async () => (await api.root.ok('GET', '/shoal/builds')).Builds[0])
+  t.like(listed, { Node: 'm', User: '@local', Stack: 'shop', Images: ['stack.shoal/shop/web'] })
+  t.regex(await refusal('GET', '/shoal/builds'), /needs the role admin/)
+  const shoal = (...args: string[]) => run(resolve('bin/shoal'), ['-H', `unix://${api.socket}`, 'builder', ...args])
+  t.regex((await shoal('ps')).stdout, new RegExp(`${listed.ID} +m +@local +shop +stack.shoal/shop/web`))
+  const { stdout, stderr } = await shoal('cancel', listed.ID, 'other')
+  t.is(stdout, `${listed.ID}\n`)
+  t.regex(stderr, /no such build: other/)
+  t.regex((await building).text, /cancelled by an admin \(@local\)/)
+  t.deepEqual(await api.root.ok('GET', '/shoal/builds'), { Builds: [], Warnings: [] })
+})
+
+test.serial('reading stored variables is in the audit log', async (t) => {
+  await ci.ok('GET', '/shoal/stacks/shop/env')
+  await until('the entry has its result', async () => (await audit()).includes('stack env read shop ok'))
+  t.pass()
 })
 
 test.serial("backups and restores need the grant, and the user's own volumes", async (t) => {

@@ -1,7 +1,9 @@
 // Every route, with each role.
+import { readdirSync, readFileSync } from 'node:fs'
 import test from 'ava'
 import { UserRole } from '#proto'
 import { DISCOVERY_ROUTES } from '../../../src/api/access/discovery.js'
+import { imageInPath, imageInQuery } from '../../../src/api/access/targets.js'
 import { ROUTE_TABLE } from '../../../src/api/route-table.js'
 import { ManagerLab } from '../../manager/lab.js'
 import { RouteProbe } from '../../support/route-probe.js'
@@ -39,6 +41,7 @@ const FOR_DEPLOYERS = [
   ...FOR_VIEWERS,
   ...withMethod('GET', '/distribution/* /shoal/stacks/:name/image /shoal/backups/archive /exec/:id/json'),
   ...withMethod('POST', '/grpc /session'),
+  ...['GET', 'HEAD', 'PUT'].map((method) => `${method} /containers/:id/archive`),
   'GET /shoal/backups/files',
   'GET /shoal/stacks/:name/project',
   ...['GET', 'POST', 'DELETE'].map((method) => `${method} /shoal/stacks/:name/env`),
@@ -150,6 +153,33 @@ async function admitted(client: Client, refusal: RegExp): Promise<string[]> {
 }
 
 const registered = (list: readonly string[]): string[] => list.filter((route) => routes.includes(route)).sort()
+
+test("every route for deployers that is about an image resolves it for the user's stack", (t) => {
+  // These take no image to read: they create one, and check its name themselves.
+  const creating = ['POST /images/load']
+  const aboutImages = [...ROUTE_TABLE].filter(
+    ([route, { role }]) => role !== UserRole.ADMIN && /image|distribution/.test(route) && !creating.includes(route),
+  )
+  t.true(aboutImages.length >= 5)
+  for (const [route, { target }] of aboutImages) t.true(target === imageInQuery || target === imageInPath, route)
+})
+
+test('only the known files of routes read an image from the engine', (t) => {
+  const readers = readdirSync('src/api/routes').filter((file) =>
+    /images\s*\.(get|identify|topLayerFiles)\(|localImage\(|fetchImage\(/.test(
+      readFileSync(`src/api/routes/${file}`, 'utf8'),
+    ),
+  )
+  const forAdmins = ['compose-state.ts', 'image-preload.ts', 'images.ts']
+  // The first three have a target above, services.ts reads the image of an accepted service, and project-files.ts the stack's own.
+  const checked = ['distribution.ts', 'image-user.ts', 'stack-planning.ts', 'services.ts', 'project-files.ts']
+  const remedy = 'give the route the target imageInQuery, unless it is for admins'
+  t.deepEqual(
+    readers.filter((file) => ![...forAdmins, ...checked].includes(file)),
+    [],
+    remedy,
+  )
+})
 
 test('a viewer is refused on all other routes', async (t) => {
   t.deepEqual(await admitted(api.as('viewer'), /needs the role (deployer|admin)/), registered(FOR_VIEWERS))
