@@ -23,6 +23,8 @@ const FOR_DEPLOYS =
   /^\/shoal\/node\/(tag-digest\/|stack-images\/|volume-sources\/|compose\/|connections\/|host-path(\/archive)?\?)/
 /** The path by which `shoal swarm upgrade --package` copies a package to each node. */
 const FOR_UPGRADES = /^\/shoal\/node\/packages\/[^/?]+$/
+/** The paths by which a manager lists and cancels the builds of the other managers. */
+const FOR_BUILDS = /^\/shoal\/node\/builds\/(list|cancel)$/
 
 /** Serves the connections that the agent has opened for a manager. */
 export class TunnelServer {
@@ -48,7 +50,8 @@ export class TunnelServer {
   #check(request: FastifyRequest): void {
     const { containers } = this.deps.engine
     const { id = '' } = request.params as { id?: string }
-    if ([FOR_NODES, FOR_VOLUME_FILES, FOR_DEPLOYS, FOR_UPGRADES].some((paths) => paths.test(request.url))) return
+    const ofHost = [FOR_NODES, FOR_VOLUME_FILES, FOR_DEPLOYS, FOR_UPGRADES, FOR_BUILDS]
+    if (ofHost.some((paths) => paths.test(request.url))) return
     const isExec = FOR_EXECS.test(request.url)
     if (!isExec && !FOR_CONTAINERS.test(request.url) && !FOR_SERVICE_ACCESS.test(request.url))
       throw forbidden('notForManagers', `managers may not ask ${request.method} ${request.url} of another node`)

@@ -66,7 +66,7 @@ async function askOtherManagers<T>(
         answers.push(await postToNode<T>(m, { nodeId, path: `/shoal/node/builds/${verb}`, body, ...TIMEOUTS }, signal))
       } catch (caught) {
         const { message, fields } = ShoalError.from(caught)
-        const reason = fields.status === 404 ? 'it runs a release before 0.10.0' : message
+        const reason = fields.status === 403 || fields.status === 404 ? 'it runs a release before 0.10.0' : message
         warnings.push(`failed to ask manager ${hostname} for its builds: ${reason}`)
       }
     }),

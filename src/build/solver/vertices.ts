@@ -1,3 +1,4 @@
+import { WAITING_STATUS } from '../../common/api/builds.js'
 import type { Clock } from '../../common/index.js'
 import type { Plan, Step, StepIndex, Tree } from '../graph.js'
 import type { BuildProgress } from '../progress.js'
@@ -65,7 +66,7 @@ export class StepProgress {
     return (describe) => {
       let text = ''
       const timer = clock.after(WAIT_REPORT_MS, () => {
-        text = `waiting for ${describe()}`
+        text = WAITING_STATUS + describe()
         this.status(text, {})
       })
       return () => {

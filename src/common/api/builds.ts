@@ -19,3 +19,6 @@ export interface BuildListJson {
   /** The managers whose builds are missing, each with the reason. */
   readonly Warnings: readonly string[]
 }
+
+/** The beginning of the status of a step that waits for others. */
+export const WAITING_STATUS = 'waiting for '

@@ -9,6 +9,7 @@ export function deployerBuildsParent(parent: string): string {
   return parent === '-.slice' ? 'shoalbuilds.slice' : parent.replace(/\.slice$/, '-shoalbuilds.slice')
 }
 
+/** The host has a memory controller: without one, a deployer's command is refused before it is created (`noMemoryLimit`). */
 async function memoryFile(parent: string, names: { readonly v1: string; readonly v2: string }): Promise<string> {
   const mount = controllerMount(await cgroupMounts(), 'memory')!
   const group = dirname(cgroupBelow(deployerBuildsParent(parent), 'command'))
