@@ -7,7 +7,9 @@ test('plain progress says what a step waits for while it is still waiting', (t) 
   const started = { seconds: 1, nanos: 0 }
   const part = StatusResponse.create({
     vertexes: [VertexRecord.create({ digest: 'a', name: 'RUN make', started })],
-    statuses: ['resolve base', 'waiting for other commands'].map((id) => VertexStatusRecord.create({ id, vertex: 'a', started })),
+    statuses: ['resolve base', 'waiting for other commands'].map((id) =>
+      VertexStatusRecord.create({ id, vertex: 'a', started }),
+    ),
   })
   const steps = new BuildSteps()
   let text = ''

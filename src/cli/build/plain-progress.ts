@@ -43,7 +43,8 @@ export class PlainProgress {
       if (!step) continue
       this.#once(`name ${vertex}`, vertex, () => step.name)
       for (const s of step.statuses.values())
-        if (s.endedMs !== null || s.id.startsWith(WAITING_STATUS)) this.#once(`status ${vertex} ${s.id}`, vertex, () => statusText(s))
+        if (s.endedMs !== null || s.id.startsWith(WAITING_STATUS))
+          this.#once(`status ${vertex} ${s.id}`, vertex, () => statusText(s))
       for (const log of part.logs) if (log.vertex === vertex) this.#output(step, log)
       if (step.endedMs === null) continue
       const rest = this.#partial.get(vertex)
