@@ -226,6 +226,12 @@ const FOR_DEPLOYERS: Rules = {
   'GET /shoal/stacks/:name/env': { target: stackInPath },
   'POST /shoal/stacks/:name/env': { target: stackInPath, audit: { action: 'stack env update' } },
   'DELETE /shoal/stacks/:name/env': { target: stackInPath, audit: { action: 'stack env remove' } },
+  'GET /shoal/stacks/:name/access-log': { target: stackInPath },
+  'POST /shoal/stacks/:name/maintenance': {
+    target: stackInPath,
+    audit: { action: 'gateway maintenance on', flags: bodyFlags('Allow') },
+  },
+  'DELETE /shoal/stacks/:name/maintenance': { target: stackInPath, audit: { action: 'gateway maintenance off' } },
   'GET /shoal/stacks/:name/files': { target: stackInPath },
   'POST /shoal/stacks/:name/files': { target: stackInPath, audit: { action: 'stack files upload' } },
   'POST /services/create': { owner: 'manager', audit: { action: 'service create' } },

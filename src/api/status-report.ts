@@ -37,7 +37,8 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
   )
   const isOfStack = (p: Problem): boolean =>
     concerns(p, services) ||
-    (['copy_incomplete', 'data_release_mismatch', 'env_pending'].includes(p.kind) && p.subject.name === stack) ||
+    (['copy_incomplete', 'data_release_mismatch', 'env_pending', 'stack_in_maintenance'].includes(p.kind) &&
+      p.subject.name === stack) ||
     (p.subject.type === 'volume' && volumes.some(({ name }) => name === p.subject.name))
   const problems =
     stack && status.isCurrent ? [...status.problems, ...(status.copyProblems ?? [])].filter(isOfStack) : status.problems

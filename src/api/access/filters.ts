@@ -137,7 +137,8 @@ export const domains = (list: readonly DomainFields[], scope: Scope): object[] =
   list.flatMap((json) => {
     const Services = json.Services.filter((name) => scope.seesServiceNamed(name))
     const Routes = json.Routes.filter((route) => Services.includes(route.Service))
-    return Services.length > 0 ? [{ ...json, Services, Routes }] : []
+    const Redirects = json.Redirects?.filter((redirect) => Services.includes(redirect.Service))
+    return Services.length > 0 ? [{ ...json, Services, Routes, ...(Redirects && { Redirects }) }] : []
   })
 
 export function domain(json: DomainFields, scope: Scope): object {

@@ -7,7 +7,7 @@ const ADMIN_COMMANDS = [
   'backup (pin|unpin|repair|rm|target)',
   'compose (-p \\S+ )?(create|down|rm|up)',
   'domain renew',
-  'gateway (enable|disable|logs)',
+  'gateway (enable|disable|logs(?! --stack))',
   'image (distribute|prune)',
   'network (doctor|resize)',
   'node (add|demote|drain|key|promote|prune|rm|update)',

@@ -123,5 +123,5 @@ export class Scope {
 function domainNames({ spec }: Service): string[] {
   const labels = { ...spec?.task?.container?.labels, ...spec?.annotations?.labels }
   const entries = [DOMAIN_LABEL, REDIRECT_LABEL].flatMap((label) => labelEntries(labels[label] ?? ''))
-  return entries.map((entry) => entry.split(/[/:]/)[0]!.toLowerCase().replace(/\.$/, ''))
+  return entries.map((entry) => entry.split(/[/:=]/)[0]!.toLowerCase().replace(/\.$/, ''))
 }

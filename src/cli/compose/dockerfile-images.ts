@@ -73,7 +73,7 @@ export function contextSourcesOf(text: string): string[] {
 }
 
 /** The instructions, each as one line, without comments and here-documents. */
-function* instructionsOf(text: string): Iterable<string> {
+export function* instructionsOf(text: string): Iterable<string> {
   let instruction = ''
   const delimiters: string[] = []
   for (const line of text.split(/\r?\n/)) {

@@ -67,6 +67,7 @@ export interface DomainFields {
   readonly Name: string
   readonly Services: readonly string[]
   readonly Routes: readonly WithOtherFields<{ readonly Service: string }>[]
+  readonly Redirects?: readonly WithOtherFields<{ readonly Service: string }>[]
 }
 
 /** The gateway's settings that only admins see. */

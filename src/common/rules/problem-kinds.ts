@@ -443,6 +443,17 @@ const DEFINITIONS = {
     severity: 'warning',
     meaning: 'It ignores `shoal.domain.hold`, since its Shoal is older or its HAProxy was built without Lua',
   },
+  gateway_ignores_options: {
+    subjects: ['node'],
+    severity: 'warning',
+    meaning:
+      'It ignores response headers, redirects, rate limits or maintenance mode, since its Shoal is older or its HAProxy was built without Lua',
+  },
+  stack_in_maintenance: {
+    subjects: ['stack'],
+    severity: 'warning',
+    meaning: 'Its visitors get status 503, since its [maintenance mode](gateway.md#maintenance-mode) is on',
+  },
   dns_credentials_failed: {
     subjects: ['swarm'],
     severity: 'warning',

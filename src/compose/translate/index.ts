@@ -13,6 +13,7 @@ import { withSharedNamespaces } from './namespaces.js'
 import { withOverlayNetworks } from './networks.js'
 import { withPlacement } from './placement.js'
 import { portLines, withPublishedPorts } from './ports.js'
+import { proxyLabelLines } from './proxy-labels.js'
 import { checkTranslatable } from './refusals.js'
 import { withVolumesFrom } from './volumes-from.js'
 
@@ -69,5 +70,5 @@ export function translateProject(
   ]
   const project = steps.reduce((p, step) => step(p), declared)
   checkServiceValues(project)
-  return { project, lines: [...portLines(declared), ...stackAffinityLines(declared)] }
+  return { project, lines: [...portLines(declared), ...stackAffinityLines(declared), ...proxyLabelLines(declared)] }
 }

@@ -72,7 +72,11 @@ export async function prepareRebuild(
     ...plan,
     hasServices: state.services.length > 0,
     ...inLoadOrder(images, services, tasks),
-    domains: state.domains.flatMap(({ id, routes, redirectTo }) => (routes.length > 0 || redirectTo ? id : [])).sort(),
+    domains: state.domains
+      .flatMap(({ id, routes, redirects, redirectTo }) =>
+        routes.length + redirects.length > 0 || redirectTo ? id : [],
+      )
+      .sort(),
     file: asStream(writeBackup({ ...backup, unlockKey: null }, backup.manifest, pieces(StoreSnapshot.encode(state)))),
   }
 }

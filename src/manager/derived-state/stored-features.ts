@@ -3,6 +3,7 @@
 
 import { conflict } from '../../common/index.js'
 import { type FeatureName, versionNeededFor } from '../../common/rules/features.js'
+import { usesSiteOptions } from '../objects/gateway.js'
 import type { ReadView } from '../objects/store-contract.js'
 
 interface StoredFeature {
@@ -13,7 +14,13 @@ interface StoredFeature {
 }
 
 /** The features of this release that have stored state. */
-const STORED_FEATURES: readonly StoredFeature[] = []
+const STORED_FEATURES: readonly StoredFeature[] = [
+  {
+    feature: 'gateway-site-options',
+    what: "the gateway's headers, redirects, rate limits and maintenance mode",
+    isInUse: usesSiteOptions,
+  },
+]
 
 /**
  * Checks a node that is about to become a manager, by a join token or by promotion.

@@ -124,11 +124,12 @@ function assignmentOf(view: ReadView, nodeId: string): GatewayAssignment | null 
   })
 }
 
-const toServedDomain = ({ id, meta, routes, redirectTo, tls, certificate }: Domain): ServedDomain =>
+const toServedDomain = ({ id, meta, routes, redirects, redirectTo, tls, certificate }: Domain): ServedDomain =>
   ServedDomain.create({
     name: id,
     version: meta?.version?.index ?? 0,
     routes,
+    redirects,
     redirectTo: redirectTo && `${tls === 'none' ? 'http' : 'https'}://${redirectTo}`,
     https: tls !== 'none',
     acme: tls === 'acme',

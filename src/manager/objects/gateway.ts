@@ -15,6 +15,17 @@ export const joinsGateway = (task: Task): boolean => hasLabel(task.serviceAnnota
 export const gatewayNetwork = (view: Pick<ReadView, 'list'>): Network | null =>
   view.list('network').find((n) => n.spec?.gateway && !n.pendingDelete) ?? null
 
+/** Whether the cluster uses the feature `gateway-site-options` for more than the stacks in the access log. */
+export const usesSiteOptions = (view: Pick<ReadView, 'list' | 'cluster'>): boolean =>
+  Boolean(view.cluster()?.gateway?.maintenance.length) ||
+  view
+    .list('domain')
+    .some(
+      ({ routes, redirects }) =>
+        redirects.some(({ url }) => url) ||
+        routes.some(({ options }) => options?.headers.length || options?.rateLimit || options?.compression),
+    )
+
 /** Whether the task holds a gateway's address. */
 export const isGatewayAttachment = (task: Task): boolean => task.spec?.attachment?.gateway === true
 

@@ -14,7 +14,7 @@ import { isWildcard } from '../../common/rules/gateway.js'
 import { findLabel } from '../../common/rules/label-table.js'
 import type { Labels } from '../../common/rules/labels.js'
 import { matchesStack } from '../../common/rules/stack-pattern.js'
-import { normalName, storedDomainLabels } from '../gateway/labels.js'
+import { namesOf, normalName, storedDomainLabels } from '../gateway/labels.js'
 import { scopedName } from '../gateway/route-files.js'
 import { stackOf } from '../objects/index.js'
 import { AVOID_LABEL, WITH_LABEL } from '../placement/placement-labels.js'
@@ -64,7 +64,7 @@ function checkLabel(key: string, value: string, { stack }: StackScope): Denial[]
 
 function checkDomains(value: string, { scope }: ServiceContext): Denial[] {
   return labelEntries(value).flatMap((entry) =>
-    checkDomain(normalName(entry.split(/[/:]/)[0]!), scope, /\/[^:]*/.exec(entry)?.[0]),
+    checkDomain(normalName(entry.split(/[/:=]/)[0]!), scope, /^[^/=]*(\/[^:=]*)/.exec(entry)?.[1]),
   )
 }
 
@@ -94,8 +94,7 @@ export function domainClaims(view: ReadView): { readonly domain: string; readonl
   const served = view.list('service').flatMap(({ spec, pendingDelete }) => {
     const labels = spec && !pendingDelete ? storedDomainLabels(spec) : null
     if (!labels || labels instanceof ShoalError) return []
-    const domains = [...labels.routes.map((route) => route.name), ...labels.redirects]
-    return domains.map((domain) => ({ domain, stack: stackOf(spec) }))
+    return namesOf(labels).map((domain) => ({ domain, stack: stackOf(spec) }))
   })
   const granted = view
     .list('stackAllowlist')

@@ -6,6 +6,7 @@
 // forwarded, and by HTTP/2 it then resets the stream, which ends the action. The sockets belong to the newest process, so a
 // request also finds the tasks that have started after a reload.
 import { WRITE_RULES } from './haproxy-barrier.js'
+import { COMPRESSION_RULES } from './haproxy-compression.js'
 import { ROUTES_MAP, routeField } from './haproxy-maps.js'
 import { RESPONSE_RULES } from './haproxy-responses.js'
 import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, H2_WINDOW_BYTES, HELD_BODY_BYTES, HELD_REQUESTS_MAX } from './options.js'
@@ -116,6 +117,7 @@ export function holdSections(dir: string): string[] {
     `${REFUSE} if waits !{ var(txn.is_released) -m found }`,
     ...FIND_ROUTE,
     ...WRITE_RULES,
+    ...COMPRESSION_RULES,
     ...RESPONSE_RULES,
     'use_backend hold if held has_time || { stopping }',
     `use_backend %[${routeField('backend')}]`,

@@ -1,5 +1,6 @@
 // The parts of HAProxy's configuration that count each server's responses to clients, and the parser of the counts. Pure.
 import { ResponseCounts } from '#proto'
+import { RATE_COUNTERS } from './haproxy-rate-limit.js'
 import type { StatsRow } from './haproxy-socket.js'
 
 /**
@@ -26,7 +27,7 @@ export const RESPONSE_RULES: readonly string[] = [
 /** The tables that these rules refer to. */
 export const RESPONSE_SECTIONS: readonly string[] = [
   'backend clients from base',
-  '  stick-table type string len 48 size 100k expire 1h store gpc0,gpc1',
+  `  stick-table type string len 48 size 100k expire 1h store gpc0,gpc1,${RATE_COUNTERS}`,
   'backend responses from base',
   '  stick-table type string len 48 size 1m store gpc0,conn_cur',
 ]

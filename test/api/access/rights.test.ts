@@ -222,6 +222,16 @@ test.serial('the audit log has the deploys that grants or a quota have refused',
   ])
 })
 
+test("another stack's access log and maintenance mode are refused", async (t) => {
+  for (const [method, resource] of [
+    ['GET', 'access-log'],
+    ['POST', 'maintenance'],
+    ['DELETE', 'maintenance'],
+  ] as const)
+    t.regex(await refusal(method, `/shoal/stacks/bank/${resource}`), /does not belong to the stacks of user ci/)
+  t.regex((await ci.call('GET', '/shoal/stacks/pr-*/access-log')).json.message, /is not a stack's name/)
+})
+
 test('a search in logs is refused for another stack, and for bad parameters', async (t) => {
   t.regex(await refusal('GET', '/shoal/logs?stack=bank'), /does not belong to the stacks of user ci/)
   t.is((await ci.call('GET', '/shoal/logs?stack=pr-*&service=removed&tail=10001')).status, 400)

@@ -43,6 +43,8 @@ const FOR_DEPLOYERS = [
   'GET /shoal/stacks/:name/project',
   ...['GET', 'POST', 'DELETE'].map((method) => `${method} /shoal/stacks/:name/env`),
   'DELETE /shoal/stacks/:name/copy',
+  'GET /shoal/stacks/:name/access-log',
+  ...['POST', 'DELETE'].map((method) => `${method} /shoal/stacks/:name/maintenance`),
   ...withMethod('GET', '/shoal/stacks/:name/image/migrations'),
   ...withMethod('GET', '/shoal/stacks/:name/image/user'),
   ...withMethod('GET', '/shoal/stacks/:name/image/volumes /shoal/stacks/:name/nodes /shoal/stacks/:name/files'),

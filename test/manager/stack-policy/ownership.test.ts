@@ -80,6 +80,19 @@ test("a service cannot attach to a network where its name is another stack's ali
   await t.throwsAsync(put(c, specOf('blog_db', on())), { message: /the name blog_db belongs to another stack/ })
 })
 
+test("a redirect's source needs a grant and has one owner, and its target needs none", async (t) => {
+  const c = await setUp(t)
+  const redirect = (name: string, entry: string): Parts => ({
+    labels: { 'shoal.domain': name, 'shoal.domain.redirect': entry },
+  })
+  await put(c, specOf('shop_web', redirect('shop.internal', 'old.internal=https://example.com/a')))
+  const refused = (entry: string, message: RegExp) =>
+    t.throwsAsync(put(c, specOf('blog_web', redirect('blog.internal', entry))), { message })
+  await refused('example.com=https://blog.internal', /domain example\.com is not granted/)
+  await refused('shop.internal/cart=https://blog.internal', /belongs to another stack/)
+  await refused('old.internal/x=https://blog.internal', /belongs to another stack/)
+})
+
 test('a wildcard grant leaves out the narrower wildcards that other stacks serve or were granted', async (t) => {
   const c = await setUp(t)
   await allow(c, 'shop', 'domain', '*.shop.internal')

@@ -22,7 +22,7 @@ proxyTest('requests wait for the next task, also on another port, and only with 
   t.deepEqual(site.urls, ['/1', '/2'])
   t.is(await kit.pid(), pid)
 
-  await kit.get('a.test')
+  await site.post('/3')
   const [held, , direct] = site.received.map(({ headers }) => headers)
   t.deepEqual({ ...held, 'content-length': '' }, { ...direct, 'content-length': '' })
   await kit.proxy.countResponses()

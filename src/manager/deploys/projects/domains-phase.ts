@@ -21,9 +21,9 @@ export function replacingDomains(steps: readonly DeploymentStep[]): string[] {
     if (action !== StepAction.STEP_UPDATE || usesGateway({ spec: previousSpec })) return []
     const kept = openPortsOf(spec).map(({ targetPort }) => targetPort)
     if (openPortsOf(previousSpec).every(({ targetPort }) => kept.includes(targetPort))) return []
-    // A redirect has no path, and replaces no port.
+    // A redirect replaces no port.
     const claims = labelClaims({ ...spec?.task?.container?.labels, ...spec?.annotations?.labels })
-    return claims.filter(({ path }) => path !== null).map(({ name }) => name)
+    return claims.filter(({ isRedirect }) => !isRedirect).map(({ name }) => name)
   })
   return [...new Set(names)]
 }

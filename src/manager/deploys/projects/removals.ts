@@ -2,7 +2,7 @@
 import { type DeploymentStep, MountType, type ProjectPath, type ServiceSpec, StepAction } from '#proto'
 import type { Removal } from '../../../common/api/project-plan.js'
 import { failoverMaxLossMs, standbyIntervalMs } from '../../../common/index.js'
-import { type DomainClaim, isSameClaim, labelClaims } from '../../../common/rules/domain-claims.js'
+import { type DomainClaim, labelClaims, replacesClaim } from '../../../common/rules/domain-claims.js'
 import { ALLOW_LABEL, AUTH_LABEL } from '../../../common/rules/domain-labels.js'
 import { dumpCommandOf } from '../../../common/rules/dumps.js'
 import type { Labels } from '../../../common/rules/labels.js'
@@ -162,9 +162,9 @@ function routeRemovals({ before, after }: StackChange): Removal[] {
   const next = routes(after)
   return routes(before).flatMap(({ claim, labels, service }) => {
     const domain = claim.name + (claim.path ?? '')
-    const same = next.find((other) => isSameClaim(other.claim, claim))
+    const same = next.find((other) => replacesClaim(other.claim, claim))
     // A service that gets another domain must not lose its rules unnoticed either.
-    const successors = same ? [same] : next.filter((other) => other.service === service)
+    const successors = same && !same.claim.isRedirect ? [same] : next.filter((other) => other.service === service)
     const lost = [ALLOW_LABEL, AUTH_LABEL].filter((key) => labels[key] && successors.some((s) => !s.labels[key]))
     return [
       ...(same ? [] : [removal('domain', domain, `the domain ${domain} of ${service}`)]),

@@ -6,6 +6,7 @@ import { domainPorts, PORT_TIMEOUT_MS } from '../../../common/rules/listening.js
 import { ASSETS_LABEL } from '../../../common/rules/page-assets.js'
 import { nameInCopy } from '../../../common/rules/sealed-copy.js'
 import { EPHEMERAL_PORT_MIN, portsText } from '../../../common/rules/startup.js'
+import { withoutRedirectedPaths } from '../../gateway/redirect-checks.js'
 import { clusterMs, hasEndedByItself, isReady, isRunning, runsOnce, statusMs } from '../../objects/index.js'
 import { expectedPorts, verificationsOf } from '../../releases/index.js'
 import { hasCompleted, isExpectedToComplete } from '../stacks/active-services.js'
@@ -255,7 +256,8 @@ async function plannedRequests(
         return []
       }
       const pages =
-        compared?.filter((failure) => failure.route === route).map(comparedPage) ?? pagesToRequest(one, reports)
+        compared?.filter((failure) => failure.route === route).map(comparedPage) ??
+        pagesToRequest(one, withoutRedirectedPaths(reports, allSpecs))
       return [{ service, name, route, pages, check: one.check, knownRootStatus, allRoutes }]
     })
   })

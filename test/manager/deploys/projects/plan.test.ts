@@ -227,6 +227,14 @@ test('each kind of removal is named', (t) => {
   t.deepEqual(removed(restricted, []), ['domain: the domain a.example of p_a'])
   t.deepEqual(removed(restricted, routed('p_b', { 'shoal.domain': 'a.example:3000' })), [rule])
   t.is(removed(restricted, routed('p_a', { 'shoal.domain': 'b.example:80' }))[1], rule)
+  const www = routed('p_a', { 'shoal.domain': 'a.example,www.a.example' })
+  for (const redirect of ['www.a.example', 'www.a.example=https://b.example/x']) {
+    const redirected = routed('p_a', { 'shoal.domain': 'a.example', 'shoal.domain.redirect': redirect })
+    t.deepEqual([removed(www, redirected), removed(redirected, www)], [[], []])
+    t.deepEqual(removed(redirected, routed('p_a', { 'shoal.domain': 'a.example' })), [
+      'domain: the domain www.a.example of p_a',
+    ])
+  }
 
   const dumped = routed('p_a', { 'shoal.dump': 'pg_dumpall' })
   t.deepEqual(removed(dumped, routed('p_a', {})), ['dump: the dump of p_a'])
