@@ -4,7 +4,7 @@ import { labelGroup } from './label-table.js'
 export const DOMAIN_LABEL = 'shoal.domain'
 /** Where the certificates come from: acme, internal, none or secret:NAME. */
 export const TLS_LABEL = `${DOMAIN_LABEL}.tls`
-/** Names that redirect to the service's first domain. */
+/** Names that redirect to the service's first domain, and routes that redirect to a URL: NAME[/PATH]=URL. */
 export const REDIRECT_LABEL = `${DOMAIN_LABEL}.redirect`
 /** How the gateway talks to tasks: http, h2c or h2c-only. */
 export const PROTOCOL_LABEL = `${DOMAIN_LABEL}.protocol`
@@ -16,6 +16,12 @@ export const AUTH_LABEL = `${DOMAIN_LABEL}.auth`
 export const ERROR_PAGE_LABEL = `${DOMAIN_LABEL}.error-page`
 /** The path that gateways request to check the service. */
 export const CHECK_LABEL = `${DOMAIN_LABEL}.check`
+/** Which responses are compressed: auto, all or none. */
+export const COMPRESS_LABEL = `${DOMAIN_LABEL}.compress`
+/** The headers that responses get, one NAME: VALUE in each line. */
+export const HEADERS_LABEL = `${DOMAIN_LABEL}.headers`
+/** How many requests a client may send: COUNT/s or COUNT/m. */
+export const RATE_LIMIT_LABEL = `${DOMAIN_LABEL}.rate-limit`
 
 /** All labels of the gateway. */
 export const DOMAIN_LABELS: readonly string[] = labelGroup(DOMAIN_LABEL)

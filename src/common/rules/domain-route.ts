@@ -24,17 +24,23 @@ export function parseRoute(text: string): { readonly name: string; readonly path
       `${quoted(text)} is not NAME[/PATH][:PORT]: leave out the scheme and put the port last, as in example.com/api:8080`,
     )
   const [, name = '', givenPath = '', port = String(DEFAULT_PORT)] = parts
-  const path = givenPath.replace(/\/$/, '')
-  const segments = path.split('/').slice(1)
-  if (path.length > PATH_LENGTH_MAX || !segments.every((s) => PATH_SEGMENT.test(s)))
-    throw badLabel(
-      DOMAIN_LABEL,
-      `${quoted(givenPath)} is not a path prefix: use up to ${PATH_LENGTH_MAX} letters, digits and . _ ~ - between slashes`,
-    )
-  if (segments[0] === '.shoal') throw badLabel(DOMAIN_LABEL, 'paths below /.shoal are reserved for the gateway')
+  const path = parsePath(DOMAIN_LABEL, givenPath)
   if (!/^\d{1,5}$/.test(port) || Number(port) < 1 || Number(port) > 65_535)
     throw badLabel(DOMAIN_LABEL, `${quoted(port)} in ${quoted(text)} is not a port: use 1 to 65535`)
   return { name: parseName(DOMAIN_LABEL, name), path, port: Number(port) }
+}
+
+/** Returns a path prefix without its final slash. @throws invalid `badLabel` */
+export function parsePath(label: string, text: string): string {
+  const path = text.replace(/\/$/, '')
+  const segments = path.split('/').slice(1)
+  if (path.length > PATH_LENGTH_MAX || !segments.every((s) => PATH_SEGMENT.test(s)))
+    throw badLabel(
+      label,
+      `${quoted(text)} is not a path prefix: use up to ${PATH_LENGTH_MAX} letters, digits and . _ ~ - between slashes`,
+    )
+  if (segments[0] === '.shoal') throw badLabel(label, 'paths below /.shoal are reserved for the gateway')
+  return path
 }
 
 /** The port of a route that the managers have accepted. */

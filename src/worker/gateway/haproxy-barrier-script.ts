@@ -11,7 +11,10 @@ import {
 
 export const BARRIER_FILE = 'barrier.lua'
 
-/** Adds the actions `lua.admit_write` and `lua.barrier`, and the filter `lua.barrier_end`. It needs the scripts of holds and of batches. */
+/**
+ * Adds the actions `lua.admit_write`, `lua.barrier` and `lua.save_encodings`, and the filter `lua.barrier_end`. It needs the
+ * scripts of holds and of batches. The filter also serves compression, since each Lua filter costs every request a call.
+ */
 export const BARRIER_SCRIPT = `-- Written by shoald. Changes are overwritten.
 local Write = { id = "barrier_end", flags = filter.FLT_CFG_FL_HTX }
 Write.__index = Write
@@ -88,6 +91,22 @@ core.register_action("barrier", { "http-res" }, function(txn)
   return act.CONTINUE
 end)
 
+local function restore_encodings(self, _, msg)
+  if self.encodings and not msg:is_resp() then
+    for _, value in ipairs(self.encodings) do msg:add_header("accept-encoding", value) end
+  end
+  return filter.CONTINUE
+end
+
+-- The backend hides Accept-Encoding from the compression filter, and this filter restores it for the task.
+core.register_action("save_encodings", { "http-req" }, function(txn)
+  local request = writes[coroutine.running()] or { http_headers = restore_encodings }
+  request.encodings = {}
+  for i = 1, txn.f:req_fhdr_cnt("accept-encoding") do request.encodings[i] = txn.f:req_fhdr("accept-encoding", i) end
+  writes[coroutine.running()] = request
+  txn:set_var("txn.has_saved_encodings", true)
+end)
+
 -- Other requests get no filter.
 function Write.new()
   return writes[coroutine.running()]
@@ -95,7 +114,7 @@ end
 
 function Write:http_headers(txn, msg)
   self.is_filtered = true
-  if not msg:is_resp() then return filter.CONTINUE end
+  if not msg:is_resp() then return restore_encodings(self, txn, msg) end
   self.has_headers = true
   if self.tickets then
     self.missing_bytes = txn.f:res_hdr_val("content-length")
@@ -164,9 +183,20 @@ function Write:http_end(txn, msg)
   return (not self.tickets or self:may_end(txn, msg)) and filter.CONTINUE or filter.WAIT
 end
 
+-- Whether a task has closed its connection without a response, and HAProxy is about to have the client send the write again.
+function Write:is_unanswered(txn)
+  local has_response = self.has_headers or txn.f:status() or txn.http_res:input() > 0 or txn.http_res:output() > 0
+  return not has_response and not self.has_replied and txn.f:srv_name()
+end
+
 -- If the task resets its connection, HAProxy skips the rules and callbacks that are left, and would then send what it has.
 function Write:end_analyze(txn, channel)
   if not channel:is_resp() or self.is_aborted then return filter.CONTINUE end
+  if self:is_unanswered(txn) then
+    self.has_replied = true
+    pcall(txn.done, txn, txn:reply({ status = 502, headers = { ["content-length"] = { "0" } } }))
+    return filter.CONTINUE
+  end
   local is_unchecked = not self.has_headers and txn:get_var("txn.tickets") ~= "${NO_BARRIER}" and txn.http_res:input() > 0
   self.is_aborted = self.tickets or (is_unchecked and (txn.f:status() or 200) < 400)
   if self.batch then leave_batch(self.batch, 1) end

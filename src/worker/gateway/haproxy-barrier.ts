@@ -12,7 +12,7 @@ export const BARRIER_SOCKET = 'barrier.sock'
 export const ANNOUNCEMENT_FILE = 'barrier.announcement'
 
 /** The methods that are safe by IANA's HTTP Method Registry. */
-const SAFE_METHODS = 'GET HEAD OPTIONS PRI PROPFIND QUERY REPORT SEARCH TRACE'
+export const SAFE_METHODS = 'GET HEAD OPTIONS PRI PROPFIND QUERY REPORT SEARCH TRACE'
 
 /** Returns the tickets of a service's requests as a field of the routes' map; undefined if its responses never wait. */
 export function ticketsText(targets: readonly BarrierTarget[], serviceId: string): string | undefined {

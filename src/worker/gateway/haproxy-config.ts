@@ -6,11 +6,18 @@ import { APR1_FILE, APR1_SCRIPT } from './haproxy-apr1.js'
 import { BARRIER_RULES, WRITE_RULES } from './haproxy-barrier.js'
 import { BARRIER_FILE, BARRIER_SCRIPT } from './haproxy-barrier-script.js'
 import { BATCH_FILE, batchScript } from './haproxy-batch-script.js'
+import { COMPRESSION_RULES, compressionRules } from './haproxy-compression.js'
+import { FIND_HEADERS_RULES, HEADERS_FILE, HEADERS_SCRIPT, SET_HEADERS_RULES } from './haproxy-headers.js'
 import { FRONTEND_DEFAULTS, HOLD_RULES, holdSections } from './haproxy-hold.js'
 import { HOLD_FILE, holdScript } from './haproxy-hold-script.js'
-import { backendName, CLOSED_BACKEND, mapsOf, routeField } from './haproxy-maps.js'
+import { LOG_RULES } from './haproxy-log.js'
+import { MAINTENANCE_RULES } from './haproxy-maintenance.js'
+import { backendName, CLOSED_BACKEND, mapsOf, pageBackendName, routeField } from './haproxy-maps.js'
 import { PATH_RULES, PATH_SECTIONS } from './haproxy-paths.js'
+import { RATE_LIMIT_RULES } from './haproxy-rate-limit.js'
+import { REDIRECT_RULES } from './haproxy-redirects.js'
 import { RESPONSE_RULES, RESPONSE_SECTIONS } from './haproxy-responses.js'
+import { WRITE_CONNECTION_RULES } from './haproxy-writes.js'
 import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, H2_WINDOW_BYTES, HEADERS_MAX } from './options.js'
 import type { Host, ProxyState, Route } from './proxy-state.js'
 
@@ -43,11 +50,12 @@ const DEFAULT_ERROR_PAGE = `<!DOCTYPE html>
 
 /**
  * Returns the options of a route's servers. Idle connections are closed before servers do so (2 s for Gunicorn), and do
- * not hold up a task's drain. Before HAProxy 3.0, a server that is added at runtime keeps none unless `pool-max-conn`
+ * not hold up a task's drain. Each purge closes only half of them, so the last ones stay for a dozen times its delay.
+ * Before HAProxy 3.0, a server that is added at runtime keeps none unless `pool-max-conn`
  * is given. Few servers take WebSockets by HTTP/2, and HAProxy cannot fall back from one version to the other.
  */
 export const serverOptions = ({ isH2c, isH2cOnly }: Pick<Route, 'isH2c' | 'isH2cOnly'>): string =>
-  `pool-purge-delay 1s pool-max-conn -1${isH2c ? ` proto h2 ws ${isH2cOnly ? 'h2' : 'h1'}` : ''}`
+  `pool-purge-delay 100ms pool-max-conn -1${isH2c ? ` proto h2 ws ${isH2cOnly ? 'h2' : 'h1'}` : ''}`
 
 /** Returns the path of a certificate's file. It is named by a hash, since a domain can be longer than a file name. */
 export const certificateFile = (name: string): string => `${CERTIFICATES_DIR}/${hash('sha256', name).slice(0, 32)}.pem`
@@ -71,6 +79,7 @@ export function renderFiles(
     [HOLD_FILE, holdScript(memoryBytes)],
     [BATCH_FILE, batchScript(SOCKETS_DIR)],
     [BARRIER_FILE, BARRIER_SCRIPT],
+    [HEADERS_FILE, HEADERS_SCRIPT],
     [
       CONFIG_FILE,
       text([
@@ -125,6 +134,7 @@ global
   lua-load-per-thread ${HOLD_FILE}
   lua-load-per-thread ${BATCH_FILE}
   lua-load-per-thread ${BARRIER_FILE}
+  lua-load-per-thread ${HEADERS_FILE}
 .endif
 
 defaults base
@@ -159,15 +169,11 @@ const CHECK_FRONTEND = `frontend checks from base
 
 function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {
   const tls = `ssl crt-list ${CERTIFICATE_LIST} strict-sni alpn h2,http/1.1`
-  const log = [
-    'log stdout format raw local0',
-    `log-format '%ci %[var(txn.host),json] "%HM %{+E}HPO %HV" %ST %B %Ta %si %ts'`,
-  ]
   const rules = [
     'bind :80',
     `bind :443 ${tls}`,
     ...(ipv6 ? ['bind :::80 v6only', `bind :::443 v6only ${tls}`] : []),
-    ...(settings.accessLog ? log : []),
+    ...(settings.accessLog ? LOG_RULES : []),
     'option dontlognull',
     'option http-ignore-probes',
     'option clitcpka',
@@ -190,6 +196,11 @@ function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {
     `http-request set-var(txn.domain) 'var(txn.host),regsub("^[a-z0-9_-]+[.]",*.)' unless known`,
     'http-request set-var(txn.mode) var(txn.domain),map_str(hosts.map) unless known',
     'http-request return status 404 content-type text/plain string "unknown domain\\n" unless known',
+    // The route is found first, since redirects get its stack and its headers too.
+    'http-request set-var(txn.path) path',
+    'http-request set-var(txn.route) var(txn.domain),concat(,txn.path,/),map_beg(routes.map)',
+    ...NORMALIZED_PATH_RULES,
+    ...FIND_HEADERS_RULES,
     'http-request set-var(txn.redirect) var(txn.domain),map_str(redirects.map)',
     // Behind a forwarded port, such as 8443, the other name is on that port too, unless the scheme changes.
     `http-request set-var(txn.port) req.hdr(host),field(2,:) if { var(txn.redirect) -m found } { req.hdr(host) -m reg '^[^:]+:[0-9]+$' } !{ req.hdr(host) -m end :80 :443 }`,
@@ -198,20 +209,22 @@ function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {
     'http-request redirect prefix %[var(txn.redirect)]:%[var(txn.port)] code 308 if { var(txn.port) -m found } keeps_scheme || { var(txn.port) -m found } forwarded_https',
     'http-request redirect prefix %[var(txn.redirect)] code 308 if { var(txn.redirect) -m found }',
     'http-request redirect prefix https://%[var(txn.host)] code 308 if !{ ssl_fc } !forwarded_https !{ var(txn.mode) -m str http }',
-    'http-request set-var(txn.path) path',
-    'http-request set-var(txn.route) var(txn.domain),concat(,txn.path,/),map_beg(routes.map)',
-    ...NORMALIZED_PATH_RULES,
     'http-request return status 404 content-type text/plain string "no route for this path\\n" unless { var(txn.route) -m found }',
     // A server would resolve /api/../admin to a path that was not routed to it.
     `http-request deny deny_status 400 if { ${routeField('scope')} -m str prefix } { ${DOT_DOT} }`,
+    ...REDIRECT_RULES,
+    ...MAINTENANCE_RULES,
     ...ACCESS_RULES,
+    ...RATE_LIMIT_RULES,
     ...[
       ['x-forwarded-proto', '%[ssl_fc,iif(https,http)]'],
       ['x-forwarded-host', '%[req.hdr(host)]'],
     ].map(([name, value]) => `http-request add-header ${name} ${value} unless { req.hdr(${name}) -m found }`),
     ...RESPONSE_RULES,
     ...PATH_RULES,
+    ...SET_HEADERS_RULES,
     ...WRITE_RULES,
+    ...COMPRESSION_RULES,
     ...HOLD_RULES,
     `use_backend %[${routeField('backend')}]`,
   ]
@@ -229,10 +242,18 @@ function backendSections({ backendCount, backends, files = [] }: ProxyState): st
     const defaults = backend?.errorPageId ? `page-${backend.errorPageId}` : 'base'
     return [
       `backend ${backendName(index)} from ${defaults}`,
-      ...BARRIER_RULES.map((rule) => `  ${rule}`),
+      ...[...WRITE_CONNECTION_RULES, ...compressionRules(backend?.compression), ...BARRIER_RULES].map(
+        (rule) => `  ${rule}`,
+      ),
       ...(lines ?? []),
     ].join('\n')
   })
-  const pages = files.filter((f) => f.page).map((f) => `defaults page-${f.id} from base\n${errorPage(f.page)}`)
+  const pages = files
+    .filter((f) => f.page)
+    .flatMap(({ id, page }) => [
+      `defaults page-${id} from base`,
+      errorPage(page),
+      `backend ${pageBackendName(id)} from page-${id}`,
+    ])
   return [`backend ${CLOSED_BACKEND} from base`, ...pages, ...sections]
 }

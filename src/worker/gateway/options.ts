@@ -4,8 +4,11 @@ export const PROXY_ID = 65_443
 export const SPARE_BACKENDS = 256
 /** The size of HAProxy's buffers, in bytes. The headers of a request or response must fit into one, without the reserve. */
 export const BUFFER_BYTES = 64 * 1024
-/** The part of a buffer that is reserved for the headers that the gateway adds, in bytes. */
-export const BUFFER_RESERVE_BYTES = 2 * 1024
+/**
+ * The part of a buffer that is reserved for the headers that the gateway adds, in bytes. It has to hold those of
+ * `shoal.domain.headers`, and to be at least 1/32 of the buffer, since the compressor can exceed the size that it promises.
+ */
+export const BUFFER_RESERVE_BYTES = 4 * 1024
 /**
  * How much a client may upload on one HTTP/2 stream before HAProxy confirms it, in bytes. That allows 40 MB/s at a round
  * trip of 50 ms. The connection's other requests can wait behind as much.

@@ -7,8 +7,11 @@ import {
   type HtpasswdUser,
   type NetworkEndpoint,
   PasswordScheme,
+  type RateLimit,
+  type ResponseHeader,
   type RouteClosure,
   type RouteHold,
+  type RouteOptions,
   type ServedDomain,
 } from '#proto'
 import { isWildcard, RESTRICTED_SERVICE_ID } from '../../common/rules/gateway.js'
@@ -65,6 +68,20 @@ export interface Route {
   readonly closureId?: string
   /** The volumes for whose standbys its responses to writes wait, as of `ticketsText`. */
   readonly tickets?: string
+  /** The stack that its lines in the access log belong to. */
+  readonly stack?: string
+  readonly headers?: readonly ResponseHeader[]
+  readonly rateLimit?: RateLimit
+  /** "all" or "none"; absent for the default types. */
+  readonly compression?: string
+  /** Set in maintenance mode: the CIDRs of the clients that still reach its tasks. */
+  readonly maintenanceAllow?: readonly string[]
+}
+
+/** A route that the gateway answers with a redirect. */
+export interface Redirect extends Pick<Route, 'domain' | 'path' | 'serviceId' | 'stack' | 'headers'> {
+  /** "" if its host's `redirectTo` applies. */
+  readonly url: string
 }
 
 /** The backend of one route. */
@@ -95,6 +112,7 @@ export interface ProxyState {
   /** A process uses each backend for one route only, so that its connections and counters are that route's. */
   readonly nextBackend: number
   readonly backends: readonly Backend[]
+  readonly redirects?: readonly Redirect[]
   readonly hosts: readonly Host[]
   readonly files?: readonly GatewayFile[]
 }
@@ -133,10 +151,11 @@ export function needsReload(from: ProxyState, to: ProxyState): boolean {
   const hashes = new Set(cryptUsers(from).map((user) => user.hash))
   const excluded = (state: ProxyState): string =>
     JSON.stringify(state.hosts.filter((h) => h.excluded).map((h) => [h.name, h.excluded]))
-  const pages = new Map(from.backends.map((b) => [b.index, b.errorPageId]))
+  const sectionOf = (b?: Backend): string => `${b?.errorPageId} ${b?.compression}`
+  const old = new Map(from.backends.map((b) => [b.index, b]))
   return (
     cryptUsers(to).some((user) => !hashes.has(user.hash)) ||
-    to.backends.some((b) => b.errorPageId !== pages.get(b.index)) ||
+    to.backends.some((b) => sectionOf(b) !== sectionOf(old.get(b.index))) ||
     excluded(from) !== excluded(to)
   )
 }
@@ -176,6 +195,7 @@ function toRoute(domain: string, given: DomainRoute, fileIds: ReadonlySet<string
     ...(h2c ? { isH2c: true } : {}),
     ...(h2cOnly ? { isH2cOnly: true } : {}),
     ...(fileIds.has(errorPageId) ? { errorPageId } : {}),
+    ...(given.options && routeOptions(given.options)),
   }
   if (!access) return route
   const { allow, usersId, error } = access
@@ -187,6 +207,17 @@ function toRoute(domain: string, given: DomainRoute, fileIds: ReadonlySet<string
     ...(usersId !== '' ? { usersId } : {}),
   }
 }
+
+const routeOptions = ({ stack, headers, rateLimit, compression, maintenance }: RouteOptions): Partial<Route> => ({
+  ...(stack && { stack }),
+  ...(headers.length > 0 && { headers }),
+  ...(rateLimit && { rateLimit }),
+  ...(compression && { compression }),
+  ...(maintenance && { maintenanceAllow: maintenance.allow }),
+})
+
+const redirectsOf = ({ name, redirects }: ServedDomain): Redirect[] =>
+  redirects.map(({ options, ...redirect }) => ({ ...redirect, ...(options && routeOptions(options)), domain: name }))
 
 /** A closure is also a hold, so that the gateway reports when the running requests have finished. */
 const closedRoute = ({ id, holdLimitMs }: RouteClosure, hold: RouteHold | null): Partial<Route> => ({
@@ -249,6 +280,7 @@ function advance(current: Omit<ProxyState, 'settings' | 'hosts'>, desired: Desir
     backendCount: current.backendCount,
     nextBackend,
     backends,
+    redirects: desired.domains.flatMap(redirectsOf),
     hosts: desired.domains.map((domain) => toHost(domain, desired.domains)),
     files: desired.files ?? [],
   }

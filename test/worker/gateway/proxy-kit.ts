@@ -9,9 +9,18 @@ import type { AddressInfo, Server, Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { DomainRoute, GatewayAssignment, GatewayFile, NetworkEndpoint, RouteAccess, ServedDomain } from '#proto'
+import {
+  DomainRoute,
+  GatewayAssignment,
+  GatewayFile,
+  NetworkEndpoint,
+  RouteAccess,
+  RouteOptions,
+  ServedDomain,
+} from '#proto'
 import { nullLogger, systemClock } from '../../../src/common/index.js'
 import { RESTRICTED_SERVICE_ID } from '../../../src/common/rules/gateway.js'
+import { atLeast } from '../../../src/common/version-order.js'
 import { parseHtpasswd } from '../../../src/manager/gateway/htpasswd.js'
 import { Haproxy, type HaproxyModules, type ProxyRecord } from '../../../src/worker/gateway/haproxy.js'
 import { CONFIG_FILE, SOCKETS_DIR } from '../../../src/worker/gateway/haproxy-config.js'
@@ -59,6 +68,11 @@ export const site = (name: string, ...routes: Partial<DomainRoute>[]): ServedDom
 export const restricted = (access: Partial<RouteAccess>): Partial<DomainRoute> => ({
   serviceId: RESTRICTED_SERVICE_ID,
   access: RouteAccess.create({ serviceId: 'web', ...access }),
+})
+
+/** The field of a route or redirect with these options. */
+export const withOptions = (options: Partial<RouteOptions>): { options: RouteOptions } => ({
+  options: RouteOptions.create(options),
 })
 
 /** A line that the real htpasswd writes. */
@@ -149,6 +163,11 @@ export class ProxyKit {
       NetworkEndpoint.create({ id, serviceId: id, address: '127.0.0.1', ready: true }),
     )
     await this.proxy.apply({ assignment, domains, endpoints, ...rest }, new AbortController().signal)
+  }
+
+  /** Whether this HAProxy has at least the version, once it runs. */
+  isAtLeast(version: string): boolean {
+    return atLeast(this.record.program.version, version)
   }
 
   /** HAProxy's warnings about its configuration. A later version may refuse what this one warns about. */
