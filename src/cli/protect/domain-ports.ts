@@ -8,6 +8,7 @@ import type { DeployedStack } from '../deploy/deployed-stack.js'
 import { containerPorts, httpPorts } from '../deploy/domain-flags.js'
 import { ifRefused } from '../deploy/project-builds.js'
 import { stackPath } from '../stack/history.js'
+import { dockerfilePorts } from './dockerfile-ports.js'
 import { allServices } from './services.js'
 import type { Protection } from './summary.js'
 
@@ -17,7 +18,7 @@ const givenRoutes = (flags: readonly string[], name: string): string[] =>
     .flatMap((flag) => (flag.startsWith(`${name}=`) ? labelEntries(flag.slice(name.length + 1)) : []))
     .filter((route) => route.toLowerCase() !== 'none')
 
-/** Returns the project with the ports that images declare in `expose`, where the files leave the port of a `--domain` in doubt. */
+/** Returns the project with the ports that images or their Dockerfiles declare in `expose`, where the files leave the port of a `--domain` in doubt. */
 export async function withImagePorts(
   api: Api,
   { project, stack }: { readonly project: Project; readonly stack: DeployedStack },
@@ -30,10 +31,14 @@ export async function withImagePorts(
     const hasOtherPort = routes.some(
       (route) => route.includes(':') && !containerPorts(service).includes(routePort(route)),
     )
+    if (!lacksPort && !hasOtherPort) continue
     const deployed = stack.services.find(({ Spec }) => Spec.Name === swarmServiceName(project, name))
     // An image that has yet to be built is in no registry.
     const reference = deployed?.Spec.TaskTemplate.ContainerSpec.Image ?? (lacksPort && !service.build && service.image)
-    if (!reference || !(lacksPort || hasOtherPort)) continue
+    if (!reference) {
+      exposed.set(name, service.build ? dockerfilePorts(service.build) : [])
+      continue
+    }
     const image = await api
       .get<{ ExposedPorts?: string[] }>(`${stackPath(project.name)}/image/volumes`, { reference })
       .catch(ifRefused(null))
@@ -55,7 +60,7 @@ export function domainPortWarnings(
     const given = givenRoutes(flags, name)
     const known = containerPorts(service)
     if (known.length === 0 && given.some((route) => !route.includes(':')))
-      return `neither the Compose file nor the image of ${name} names a port, so its domain leads to 80: for another, add :PORT to --domain`
+      return `neither the Compose file nor the ${service.build ? 'Dockerfile' : 'image'} of ${name} names a port, so its domain leads to 80: for another, add :PORT to --domain`
     const unknown = new Set((routes.get(name) ?? []).map(routePort).filter((port) => !known.includes(port)))
     return [...unknown].flatMap((port) => {
       const published = service.ports?.find((p) => Number(p.published) === port && (p.protocol ?? 'tcp') === 'tcp')

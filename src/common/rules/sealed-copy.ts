@@ -5,6 +5,7 @@ import { DOMAIN_LABEL, DOMAIN_LABELS, REDIRECT_LABEL, TLS_LABEL } from './domain
 import { DUMP_LABEL } from './dumps.js'
 import type { Labels } from './labels.js'
 import { isWithin } from './mount-paths.js'
+import { proxyOfLabel } from './proxy-labels.js'
 import { SURVIVE_LABEL } from './survive-label.js'
 import { isSharedLabel } from './volume-group.js'
 import { SIZE_LABEL } from './volume-size.js'
@@ -15,11 +16,6 @@ export const LOCAL_LOG_DRIVERS: readonly string[] = ['local', 'json-file', 'none
 
 /** The paths of a node that have neither data nor sockets. */
 const HARMLESS_HOST_PATHS = ['/etc/localtime', '/etc/timezone', '/usr/share/zoneinfo', '/etc/ssl/certs']
-/**
- * Matches the labels of Traefik and caddy-docker-proxy, which read them from all services and would send production's
- * requests to the copy.
- */
-const PROXY_LABEL = /^(traefik\.|caddy(_\d+)?($|\.))/i
 
 /** Whether a copy may mount this path of its node, read-only. */
 export const isHarmlessHostPath = (path: string): boolean =>
@@ -34,9 +30,12 @@ export function nameInCopy(name: string, { source, stack }: Record<'source' | 's
 /** Whether the labels make a service a scheduled job or an address job. A copy has neither. */
 export const isTriggeredJob = (labels: Labels): boolean => 'shoal.schedule' in labels || ADDRESS_JOB_LABEL in labels
 
-/** Whether a label of a service or its containers is one that no copy has. Those of domains depend on the copy. */
+/**
+ * Whether a label of a service or its containers is one that no copy has. Those of domains depend on the copy. Other proxies
+ * read theirs from all services, and would send production's requests to the copy.
+ */
 export const isProductionLabel = (key: string): boolean =>
-  [DUMP_LABEL, SURVIVE_LABEL, 'shoal.min-available'].includes(key) || PROXY_LABEL.test(key)
+  [DUMP_LABEL, SURVIVE_LABEL, 'shoal.min-available'].includes(key) || proxyOfLabel(key) !== null
 
 /** Whether a label of a volume asks for a standby, a failover, backups or restore points. */
 export const isProtectionLabel = (key: string): boolean =>
