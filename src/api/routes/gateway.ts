@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { DnsSpec, GatewaySpec } from '#proto'
 import type { DomainFields, GatewayFields, WithOtherFields } from '../../common/api/filtered-json.js'
-import type { DependentDomainsJson, GatewayNodeJson } from '../../common/api/gateway.js'
+import type { DependentDomainsJson, GatewayNodeJson, MaintenanceJson } from '../../common/api/gateway.js'
 import { invalid, notFound, rfc3339 } from '../../common/index.js'
 import { GATEWAY_NAME } from '../../common/rules/gateway.js'
 import type { DomainSummary, GatewayApi, GatewaySummary } from '../../manager/index.js'
@@ -95,6 +95,20 @@ export function registerGateway(app: FastifyInstance, m: ApiModules): void {
     })
     return reply
   })
+
+  app.post<Named>('/shoal/stacks/:name/maintenance', async ({ params, body }): Promise<MaintenanceJson> => {
+    const { Allow } = strictObject<{ readonly Allow?: string[] }>(body ?? {}, { Allow: 'string[]' }, 'maintenance')
+    return {
+      PendingGateways: await gateway().setMaintenance({ stack: params.name, enabled: true, allow: Allow ?? [] }),
+    }
+  })
+
+  app.delete<Named>(
+    '/shoal/stacks/:name/maintenance',
+    async ({ params }): Promise<MaintenanceJson> => ({
+      PendingGateways: await gateway().setMaintenance({ stack: params.name, enabled: false, allow: [] }),
+    }),
+  )
 
   app.get('/shoal/gateway/dependent-domains', async ({ query }): Promise<DependentDomainsJson> => {
     const change = { nodeIds: list(query as Query, 'node'), isDemotion: bool(query as Query, 'demote') }
@@ -213,9 +227,14 @@ const domainJson = (d: DomainSummary, nowMs: number): WithOtherFields<DomainFiel
     Allow: r.allow,
     AuthSecret: r.authSecret,
     ErrorPageConfig: r.errorPageConfig,
+    ...(r.compression && { Compress: r.compression }),
+    ...(r.rateLimit && { RateLimit: r.rateLimit }),
+    ...(r.headers.length > 0 && { Headers: r.headers.map(({ name, value }) => `${name}: ${value}`.trim()) }),
+    ...(r.isInMaintenance && { Maintenance: true }),
     Error: r.error,
     FailingOn: r.failingOn,
   })),
+  Redirects: d.redirects.map(({ path, url, service }) => ({ Path: path || '/', URL: url, Service: service })),
   RedirectTo: d.redirectTo,
   Certificate: d.certificate && {
     Issuer: d.certificate.issuer,

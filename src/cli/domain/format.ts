@@ -35,19 +35,26 @@ function routeLines(r: RouteJson): string[] {
     allow: r.Allow?.join(', '),
     auth: r.AuthSecret && `secret ${r.AuthSecret}`,
     'error page': r.ErrorPageConfig && `config ${r.ErrorPageConfig}`,
+    compress: r.Compress,
+    'rate limit': r.RateLimit,
+    maintenance: r.Maintenance && 'on',
     closed: r.Error,
     'only errors on': r.FailingOn?.join(', '),
   }
   return [
     `${r.Path} -> ${r.Service}:${r.Port}, ready tasks: ${r.ReadyTasks}`,
     ...Object.entries(options).flatMap(([name, value]) => (value ? `  ${name}: ${value}` : [])),
+    ...(r.Headers ?? []).map((header) => `  header: ${header}`),
   ]
 }
 
 export function explanationText(d: ExplanationJson, nowMs: number): string {
   const { Certificate: certificate, NextAttempt: next } = d
   const attempts = d.FailedAttempts > 1 ? ` (${d.FailedAttempts} attempts)` : ''
-  const routes = d.Routes.flatMap(routeLines)
+  const routes = [
+    ...d.Routes.flatMap(routeLines),
+    ...(d.Redirects ?? []).map(({ Path, URL }) => `${Path} -> redirect to ${URL}`),
+  ]
   const needsDnsFix =
     d.TLS === 'acme' && d.Challenge !== 'dns-01' && (d.DNSError !== '' || d.Addresses.some((a) => a.Error))
   const sections: readonly (readonly [string, readonly string[]])[] = [

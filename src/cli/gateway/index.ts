@@ -1,7 +1,10 @@
 import { readFileText } from '../../common/file-text.js'
+import { listOf } from '../../common/list-of.js'
+import { COMPRESSION_VERSION_MIN, canCompress } from '../../common/rules/route-options.js'
 import { type Cli, type Command, collect, duration, Exit, inspectAll, type ListFlags, printList } from '../command.js'
 import { readPassword } from '../stdin.js'
 import { registerGatewayLogs } from './logs.js'
+import { registerMaintenance } from './maintenance.js'
 import { type GatewayJson, getGateway } from './summary.js'
 
 interface EnableFlags {
@@ -63,6 +66,11 @@ export function registerGateway(parent: Command, cli: Cli): void {
       printGateways(cli, gateway, {})
       if (!gateway.Spec.ACMEDirectory)
         cli.err('Without --email, only internal domains and those with a secret get a certificate.\n')
+      const old = gateway.Nodes.filter(({ HAProxy }) => HAProxy && !canCompress(HAProxy)).map((n) => n.Hostname)
+      if (old.length > 0)
+        cli.err(
+          `Responses are not compressed on ${listOf(old.sort())}: that needs HAProxy ${COMPRESSION_VERSION_MIN} or newer.\n`,
+        )
       const failed = gateway.Nodes.filter((n) => n.State !== 'serving').length
       if (failed > 0)
         throw new Exit(1, `the gateway is enabled, but ${failed} of ${gateway.Nodes.length} nodes do not serve yet`)
@@ -94,6 +102,7 @@ export function registerGateway(parent: Command, cli: Cli): void {
       await inspectAll(cli, ['gateway'], async () => gateway, f.format)
     })
   registerGatewayLogs(parent, cli)
+  registerMaintenance(parent, cli)
 }
 
 /** An empty value, as in `--trusted-proxy ""`, clears a list. */

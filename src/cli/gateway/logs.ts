@@ -4,7 +4,7 @@ import { printable } from '../../common/printable.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { isSearch, prefixAligner, printSearch, type SearchFlags, withSearchFlags } from '../container/log-search.js'
 import { timestamp } from '../container/session.js'
-import { getGateway } from './summary.js'
+import { getGateway, stackResourcePath } from './summary.js'
 
 /** `gateway logs` prints the access logs of the gateways, and HAProxy's messages on standard error. */
 export function registerGatewayLogs(parent: Command, cli: Cli): void {
@@ -13,13 +13,14 @@ export function registerGatewayLogs(parent: Command, cli: Cli): void {
     .argument('[node...]')
     .option('-f, --follow', 'follow log output')
     .option('--since <time>', 'show logs since a timestamp or relative time (e.g. "42m")')
+    .option('--stack <stack>', "show only the requests for this stack's routes; implies --kept")
     .option('-n, --tail <lines>', "number of lines to show from the end of each gateway's log", 'all')
     .option('-t, --timestamps', 'show timestamps')
-    .action(async (named: string[], f: SearchFlags) => {
-      if (isSearch(f)) {
+    .action(async (named: string[], f: SearchFlags & { stack?: string }) => {
+      if (isSearch(f) || f.stack !== undefined) {
         const align = prefixAligner()
         return printSearch(cli, f, {
-          path: GATEWAY_LOG_SEARCH_PATH,
+          path: f.stack === undefined ? GATEWAY_LOG_SEARCH_PATH : stackResourcePath(f.stack, 'access-log'),
           query: { node: named },
           format: ({ Hostname, Text }) => `${align(Hostname)} | ${printable(Text)}\n`,
         })

@@ -22,3 +22,9 @@ export interface DependentDomainsJson {
   /** Where their records should point: "a gateway: 192.0.2.1 (m1)". */
   readonly Target: string
 }
+
+/** The response to a change of a stack's maintenance mode, which is stored in any case. */
+export interface MaintenanceJson {
+  /** The host names of the gateways that have not applied it yet. */
+  readonly PendingGateways: readonly string[]
+}

@@ -8,24 +8,31 @@ import type { Labels } from './labels.js'
 export interface DomainClaim {
   readonly entry: string
   readonly name: string
-  /** The claimed path, or null for a redirect, which takes all paths of its name. */
+  /** The claimed path, or null for a name that redirects to the service's first domain, which takes all its paths. */
   readonly path: string | null
+  /** Set for the entries of `shoal.domain.redirect`. */
+  readonly isRedirect?: true
 }
 
 export function labelClaims(labels: Labels): DomainClaim[] {
   return [DOMAIN_LABEL, REDIRECT_LABEL].flatMap((label) =>
     labelEntries(labels[label] ?? '').map((entry) => {
-      const [, name = '', path = ''] = /^([^/:]*)([^:]*)/.exec(entry)!
+      const [, name = '', path = ''] = /^([^/:=]*)([^:=]*)/.exec(entry)!
       return {
         entry,
         name: name.toLowerCase().replace(/\.$/, ''),
-        path: label === REDIRECT_LABEL ? null : path.replace(/\/$/, ''),
+        path: label === REDIRECT_LABEL && !entry.includes('=') ? null : path.replace(/\/$/, ''),
+        ...(label === REDIRECT_LABEL && { isRedirect: true }),
       }
     }),
   )
 }
 
 export const isSameClaim = (a: DomainClaim, b: DomainClaim): boolean => a.name === b.name && a.path === b.path
+
+/** Whether the gateway still answers the requests of `old` if `next` replaces it, from a service or with a redirect. */
+export const replacesClaim = (next: DomainClaim, old: DomainClaim): boolean =>
+  next.name === old.name && (next.path === null || next.path === (old.path ?? ''))
 
 /** Whether the two cannot be served together. */
 export const overlaps = (a: DomainClaim, b: DomainClaim): boolean =>
@@ -34,8 +41,8 @@ export const overlaps = (a: DomainClaim, b: DomainClaim): boolean =>
 function claimLabels(claims: readonly DomainClaim[]): Labels {
   const entries = (some: readonly DomainClaim[]): string => some.map((claim) => claim.entry).join(',')
   return {
-    [DOMAIN_LABEL]: entries(claims.filter((claim) => claim.path !== null)),
-    [REDIRECT_LABEL]: entries(claims.filter((claim) => claim.path === null)),
+    [DOMAIN_LABEL]: entries(claims.filter((claim) => !claim.isRedirect)),
+    [REDIRECT_LABEL]: entries(claims.filter((claim) => claim.isRedirect)),
   }
 }
 

@@ -10,6 +10,12 @@ export interface RouteJson {
   readonly Allow?: readonly string[]
   readonly AuthSecret?: string
   readonly ErrorPageConfig?: string
+  readonly Compress?: string
+  readonly RateLimit?: string
+  /** As NAME: VALUE. */
+  readonly Headers?: readonly string[]
+  /** Whether its stack is in maintenance mode. */
+  readonly Maintenance?: boolean
   readonly Error?: string
   /** The gateways on which it answers with errors, or fails its check. */
   readonly FailingOn?: readonly string[]
@@ -23,6 +29,7 @@ export interface DomainJson {
   readonly Wildcard?: string
   readonly Services: readonly string[]
   readonly Routes: readonly RouteJson[]
+  readonly Redirects?: readonly { readonly Path: string; readonly URL: string; readonly Service: string }[]
   readonly RedirectTo: string
   readonly Certificate: { Issuer: string; Serial: string; NotAfter: string } | null
   readonly NextAttempt: string | null
@@ -39,6 +46,7 @@ export function domainStatus(d: DomainJson, nowMs: number): string {
   if (d.Error) return d.Certificate ? 'renewal failed' : 'failed'
   if (!d.Certificate && d.TLS !== 'none') return 'pending'
   if (d.ServedBy.length === 0) return 'not served'
+  if (d.Routes.some((r) => r.Maintenance)) return 'maintenance'
   if (d.Routes.some((r) => r.ReadyTasks === 0)) return 'no ready task'
   return d.Routes.some((r) => r.FailingOn?.length) ? 'failing' : 'ready'
 }

@@ -198,7 +198,8 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
   'shoal.domain.redirect': {
     places: ['service', 'container'],
     role: 'deployer',
-    meaning: 'Names that redirect to the first domain',
+    meaning:
+      'Names that redirect to the first domain, and [routes that redirect to a URL](gateway.md#redirects): `NAME[/PATH]=URL`',
     usage: { default: 'none', example: 'www.shop.example.com' },
   },
   'shoal.domain.protocol': {
@@ -224,6 +225,25 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     role: 'deployer',
     meaning: 'The config with the page for status 503',
     usage: { default: 'a short page', example: 'config:maintenance' },
+  },
+  'shoal.domain.compress': {
+    places: ['service', 'container'],
+    role: 'deployer',
+    meaning:
+      'Which responses are [compressed](gateway.md#compression): `auto` for HTML, CSS, JavaScript and SVG, `all` for JSON, XML and plain text too, or `none`',
+    usage: { default: '`auto`', example: 'all' },
+  },
+  'shoal.domain.headers': {
+    places: ['service', 'container'],
+    role: 'deployer',
+    meaning: 'The [headers that responses get](gateway.md#response-headers), with one `NAME: VALUE` in each line',
+    usage: { default: 'none', example: 'Strict-Transport-Security: max-age=31536000' },
+  },
+  'shoal.domain.rate-limit': {
+    places: ['service', 'container'],
+    role: 'deployer',
+    meaning: 'How many [requests each client may send](gateway.md#rate-limits) to a route: `COUNT/s` or `COUNT/m`',
+    usage: { default: '`none`', example: '600/m' },
   },
   'shoal.domain.check': {
     places: ['service', 'container'],

@@ -20,6 +20,8 @@ import { gatewayProblems } from './problems.js'
 import { SYSTEM_DNS } from './reachability.js'
 import { DomainReconciler } from './reconciler.js'
 import { RecordMonitor } from './record-monitor.js'
+import { ignoredOptionProblems } from './route-options.js'
+import { maintenanceProblems } from './stack-maintenance.js'
 import {
   admitDomains,
   checkFileRemoval,
@@ -50,7 +52,16 @@ export const gateway: Feature<GatewayControl> = {
       checkFileRemoval(view, kind, name)
     },
   },
-  problems: [gatewayProblems, recordProblems, failingDomainProblems, releaseProblems, addressProblems, holdProblems],
+  problems: [
+    gatewayProblems,
+    recordProblems,
+    failingDomainProblems,
+    releaseProblems,
+    addressProblems,
+    holdProblems,
+    ignoredOptionProblems,
+    maintenanceProblems,
+  ],
   api: {
     service: Gateway,
     create: (modules) => new GatewayControl(modules, new DnsChecks({ ...modules, solver: solverOf(modules) })),

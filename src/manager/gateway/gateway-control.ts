@@ -9,6 +9,7 @@ import {
   GatewayState,
   PublishMode,
   type RenewDomainRequest,
+  type SetMaintenanceRequest,
   type Timestamp,
 } from '#proto'
 import { peerOf, unary } from '../../common/grpc/index.js'
@@ -24,16 +25,17 @@ import type { DnsChecks } from './dns-checks.js'
 import { passedCheck } from './dns-credentials.js'
 import { checkOutsideStacks, dnsProviderOf, validatedName } from './dns-settings.js'
 import { withExternalAccount } from './external-account.js'
-import { selectedNodes } from './gateway-nodes.js'
+import { nodeName, selectedNodes } from './gateway-nodes.js'
 import { internalSuffixes, normalName, quoted, secretOf } from './labels.js'
 import { ensureGatewayNetwork } from './network.js'
-import { ENABLE_TIMEOUT_MS } from './options.js'
+import { ENABLE_TIMEOUT_MS, MAINTENANCE_TIMEOUT_MS } from './options.js'
 import { isGatewayPort } from './port-holders.js'
 import { type DnsClient, probedName, SYSTEM_DNS } from './reachability.js'
 import { type DependentDomains, dependentDomains, type NodeChange } from './record-monitor.js'
 import { RoutingTable, serviceName } from './routing-table.js'
 import { certificateOwner, isManaged, renewalRefusal, sourceFor } from './schedule.js'
 import { normalizeGatewaySpec } from './settings.js'
+import { pendingGateways, setMaintenance } from './stack-maintenance.js'
 import {
   certificateError,
   type DomainExplanation,
@@ -71,6 +73,10 @@ export class GatewayControl {
     this.#calls = new LeaderCalls<LeaderMethods>(modules, Gateway, {
       Configure: (request) => this.#storeSettings(request),
       Renew: (request) => this.#requestRenewal(request),
+      SetMaintenance: async (request) => {
+        await modules.store.update((tx) => setMaintenance(tx, request))
+        return Empty.create()
+      },
     })
   }
 
@@ -149,6 +155,17 @@ export class GatewayControl {
     await this.#calls.call('Renew', { name })
   }
 
+  /**
+   * Turns a stack's maintenance mode on or off, and waits for the gateways. Returns the host names of those that have not
+   * applied it in time. @throws invalid; notFound; conflict
+   */
+  async setMaintenance(request: SetMaintenanceRequest): Promise<string[]> {
+    await this.#calls.call('SetMaintenance', request)
+    const pending = (): string[] => pendingGateways(this.modules.store.view(), request.stack).map(nodeName)
+    await this.#waitUntil(() => pending().length === 0, MAINTENANCE_TIMEOUT_MS)
+    return pending()
+  }
+
   handlers(): grpc.UntypedServiceImplementation {
     const CheckLego = unary(async (spec: GatewaySpec, call) => {
       this.modules.authorise(peerOf(call), 'manager')
@@ -186,17 +203,24 @@ export class GatewayControl {
   }
 
   async #waitForGateways(): Promise<GatewaySummary> {
+    const { store } = this.modules
+    const summary = (): GatewaySummary => summarizeGateway(store.view(), store.now())
+    await this.#waitUntil(() => summary().nodes.every((n) => n.error !== null), ENABLE_TIMEOUT_MS)
+    return summary()
+  }
+
+  /** Resolves when the condition holds after a commit, or else after the timeout. */
+  async #waitUntil(isDone: () => boolean, timeoutMs: number): Promise<void> {
     const { store, clock } = this.modules
     await this.modules.readBarrier()
     return new Promise((resolve) => {
       const check = (isLate: boolean): void => {
-        const summary = summarizeGateway(store.view(), store.now())
-        if (!isLate && summary.nodes.some((n) => n.error === null)) return
+        if (!isLate && !isDone()) return
         timer.cancel()
         unsubscribe()
-        resolve(summary)
+        resolve()
       }
-      const timer = clock.after(ENABLE_TIMEOUT_MS, () => check(true))
+      const timer = clock.after(timeoutMs, () => check(true))
       const unsubscribe = store.onCommit(() => check(false))
       check(false)
     })
@@ -220,6 +244,7 @@ export class GatewayControl {
         ...gateway,
         binding: bindingFor(tx, gateway, request.rebind),
         revision: request.revision + 1,
+        maintenance: cluster.gateway?.maintenance ?? [],
         dnsCredentialsCheck: isSameProvider ? (cluster.gateway?.dnsCredentialsCheck ?? null) : passedCheck(tx, gateway),
       }
       if (request.enabled) {

@@ -4,17 +4,28 @@ import {
   ALLOW_LABEL,
   AUTH_LABEL,
   CHECK_LABEL,
+  COMPRESS_LABEL,
   DOMAIN_LABEL,
   DOMAIN_LABELS,
   ERROR_PAGE_LABEL,
+  HEADERS_LABEL,
   labelEntries,
   labelReference,
   PROTOCOL_LABEL,
+  RATE_LIMIT_LABEL,
   REDIRECT_LABEL,
   TLS_LABEL,
 } from '../../common/rules/domain-labels.js'
+import { parseUrlRedirect, type UrlRedirect } from '../../common/rules/domain-redirect.js'
 import { badLabel, parseName, parseRoute, quoted, routesOfCheck } from '../../common/rules/domain-route.js'
 import { isWildcard } from '../../common/rules/gateway.js'
+import {
+  type Header,
+  parseCompression,
+  parseHeaders,
+  parseRateLimit,
+  type Rate,
+} from '../../common/rules/route-options.js'
 import { formatCidr, parseCidr } from '../ipam/cidr.js'
 import {
   ALLOW_ENTRIES_MAX,
@@ -33,7 +44,9 @@ export interface DomainLabels {
     readonly port: number
     readonly checkPath?: string
   }[]
+  /** The names that redirect to the first route's. */
   readonly redirects: readonly string[]
+  readonly urlRedirects: readonly UrlRedirect[]
   /**
    * The source of the certificate: "acme", "internal", "none" or "secret:NAME". It is "" if that depends on the name.
    */
@@ -46,13 +59,32 @@ export interface DomainLabels {
   /** The names of the secret with the users, and of the config with the error page; "" for none. */
   readonly authSecret: string
   readonly errorPageConfig: string
+  /** "all", "none", or "" for the default types. */
+  readonly compression: string
+  readonly headers: readonly Header[]
+  readonly rateLimit: Rate | null
 }
 
-const OPTION_LABELS = [TLS_LABEL, PROTOCOL_LABEL, ALLOW_LABEL, AUTH_LABEL, ERROR_PAGE_LABEL, CHECK_LABEL]
+/** Returns all names that the labels have, with those of redirects. */
+export const namesOf = ({ routes, redirects, urlRedirects }: DomainLabels): string[] => [
+  ...new Set([...routes.map(({ name }) => name), ...redirects, ...urlRedirects.map(({ name }) => name)]),
+]
+
+const OPTION_LABELS = [
+  TLS_LABEL,
+  PROTOCOL_LABEL,
+  ALLOW_LABEL,
+  AUTH_LABEL,
+  ERROR_PAGE_LABEL,
+  CHECK_LABEL,
+  COMPRESS_LABEL,
+  HEADERS_LABEL,
+  RATE_LIMIT_LABEL,
+]
 
 /**
  * Parses the gateway's labels; null if the service has none. As with `shoal.schedule`, container labels count too.
- * Everything that is returned may be written into the proxy's configuration. @throws invalid `badLabel`
+ * Except for headers and URLs, everything that is returned may be written into the proxy's configuration. @throws invalid `badLabel`
  */
 export function parseDomainLabels(spec: ServiceSpec): DomainLabels | null {
   const labels = { ...spec.task?.container?.labels, ...spec.annotations?.labels }
@@ -71,24 +103,31 @@ export function parseDomainLabels(spec: ServiceSpec): DomainLabels | null {
   const protocol = parseProtocol(labels[PROTOCOL_LABEL]?.trim() ?? '')
   const parsed: DomainLabels = {
     routes: withCheck(entries.map(parseRoute), labels[CHECK_LABEL]?.trim() ?? ''),
-    redirects: redirects.map((r) => parseName(REDIRECT_LABEL, r)),
+    redirects: redirects.filter((entry) => !hasUrl(entry)).map((entry) => parseName(REDIRECT_LABEL, entry)),
+    urlRedirects: redirects.filter(hasUrl).map(parseUrlRedirect),
     tls,
     isH2c: protocol === 'h2c' || protocol === 'h2c-only',
     isH2cOnly: protocol === 'h2c-only',
     allow: parseAllow(labels[ALLOW_LABEL], entries.length),
     authSecret: parseReference(AUTH_LABEL, labels[AUTH_LABEL], 'secret:NAME'),
     errorPageConfig: parseReference(ERROR_PAGE_LABEL, labels[ERROR_PAGE_LABEL] || undefined, 'config:NAME'),
+    compression: parseCompression(labels[COMPRESS_LABEL]),
+    headers: parseHeaders(labels[HEADERS_LABEL]),
+    rateLimit: parseRateLimit(labels[RATE_LIMIT_LABEL]),
   }
   checkDuplicates(parsed)
   const first = parsed.routes[0]!.name
-  if (redirects.length > 0 && isWildcard(first))
+  if (parsed.redirects.length > 0 && isWildcard(first))
     throw badLabel(REDIRECT_LABEL, `cannot redirect to ${first}: put an exact name first in ${DOMAIN_LABEL}`)
   return parsed
 }
 
+/** An entry with a path but no URL gets the message about that form. */
+const hasUrl = (entry: string): boolean => /[=/]/.test(entry)
+
 const cache = new WeakMap<ServiceSpec, DomainLabels | ShoalError | null>()
 
-/** The same for a stored spec, which an older version may have accepted unchecked. The error is returned. */
+/** Parses the labels of a stored spec, which an older version may have accepted unchecked. The error is returned. */
 export function storedDomainLabels(spec: ServiceSpec): DomainLabels | ShoalError | null {
   let result = cache.get(spec)
   if (result !== undefined) return result
@@ -157,13 +196,18 @@ function withCheck(routes: DomainLabels['routes'], checkPath: string): DomainLab
   )
 }
 
-function checkDuplicates({ routes, redirects }: DomainLabels): void {
+function checkDuplicates({ routes, redirects, urlRedirects }: DomainLabels): void {
   const seen = new Set<string>()
   for (const { name, path } of routes) {
     if (seen.has(name + path)) throw badLabel(DOMAIN_LABEL, `${name}${path} is listed twice`)
     seen.add(name + path)
   }
-  const names = new Set(routes.map((r) => r.name))
+  for (const { name, path } of urlRedirects) {
+    if (seen.has(name + path))
+      throw badLabel(REDIRECT_LABEL, `${name}${path} is listed twice, or is also in ${DOMAIN_LABEL}`)
+    seen.add(name + path)
+  }
+  const names = new Set([...routes, ...urlRedirects].map((r) => r.name))
   for (const name of redirects) {
     if (names.has(name)) throw badLabel(REDIRECT_LABEL, `${name} is listed twice, or is also in ${DOMAIN_LABEL}`)
     names.add(name)

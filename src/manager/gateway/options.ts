@@ -30,6 +30,8 @@ export const SUBNET_PREFIXES: readonly number[] = [19, 20, 21, 22, 23, 24, 25, 2
 export const DOMAINS_PER_MESSAGE = 50
 /** How long `gateway enable` waits for the gateways' first status, in ms. */
 export const ENABLE_TIMEOUT_MS = 45_000
+/** How long a change of a stack's maintenance mode waits for the gateways, in ms. */
+export const MAINTENANCE_TIMEOUT_MS = 15_000
 /** After this long without a status, in ms, a gateway is reported. */
 export const START_OVERDUE_MS = 3 * MINUTE_MS
 

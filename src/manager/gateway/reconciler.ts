@@ -89,6 +89,14 @@ function affectsDomains(e: StoreEvent): boolean {
       e.old?.project?.rehearsal?.startMs !== e.object.project?.rehearsal?.startMs ||
       (activeCutover(e.old) !== null && activeCutover(e.object) === null)
     )
+  if (e.kind === 'projectRecord') return !e.old?.copy !== !e.object.copy
+  // Routes get their options once all managers store them.
+  if (e.kind === 'node')
+    return (
+      e.action === 'remove' ||
+      e.old?.role !== e.object.role ||
+      !equal(e.old.description?.features, e.object.description?.features)
+    )
   if (e.kind === 'volume') return !e.old?.move !== !e.object.move
   if (e.kind === 'task') {
     const task = e.action === 'remove' ? null : e.object
@@ -135,7 +143,8 @@ function desiredDomains(view: ReadView): Map<string, PlannedDomain> {
   for (const service of announcedServices(view)) table.announce(service)
   const { domains } = table
   for (const name of sharedWildcards(spec))
-    if (!domains.has(name)) domains.set(name, { routes: [], redirectTo: '', tls: 'acme', serviceIds: [] })
+    if (!domains.has(name))
+      domains.set(name, { routes: [], redirects: [], redirectTo: '', tls: 'acme', serviceIds: [] })
   // A service may have had the wildcard first, with its own certificate.
   const shared = new Set(sharedWildcards(spec).filter((name) => domains.get(name)!.tls === 'acme'))
   const digest = dnsDigest(view)
@@ -168,7 +177,7 @@ function nextDomain(view: ReadView, name: string, desired: PlannedDomain | null,
   const stored = view.get('domain', name) ?? Domain.create({ id: name })
   if (!desired)
     return isWorthKeeping(stored, now)
-      ? { ...stored, routes: [], redirectTo: '', serviceIds: [], renewalRequested: false }
+      ? { ...stored, routes: [], redirects: [], redirectTo: '', serviceIds: [], renewalRequested: false }
       : null
   const isSameMode = stored.tls === desired.tls && stored.wildcard === desired.wildcard
   // The old certificate is served until the new mode has one.

@@ -1,4 +1,4 @@
-import { DomainRoute, type GatewaySpec, RouteAccess, type Service, type ServiceSpec } from '#proto'
+import { type DomainRedirect, DomainRoute, type GatewaySpec, RouteAccess, type Service, type ServiceSpec } from '#proto'
 import { ShoalError } from '../../common/index.js'
 import { TLS_LABEL } from '../../common/rules/domain-labels.js'
 import { isWildcard, RESTRICTED_SERVICE_ID } from '../../common/rules/gateway.js'
@@ -8,10 +8,12 @@ import type { ReadView } from '../store/index.js'
 import { defaultTls, usesDns } from './dns-settings.js'
 import { type DomainLabels, secretOf, storedDomainLabels } from './labels.js'
 import { findFile, scopedName } from './route-files.js'
+import { redirectOptions, routeOptionsOf } from './route-options.js'
 
 /** What the services' labels say about one name. */
 export interface DesiredDomain {
   readonly routes: DomainRoute[]
+  readonly redirects: DomainRedirect[]
   readonly redirectTo: string
   readonly tls: string
   readonly serviceIds: string[]
@@ -22,7 +24,8 @@ export const serviceName = (service: Pick<Service, 'id' | 'spec'> | null): strin
   service?.spec?.annotations?.name ?? service?.id ?? ''
 
 /** The id of the service whose tasks get the route's requests. */
-export const serviceIdOf = (route: DomainRoute): string => route.access?.serviceId ?? route.serviceId
+export const serviceIdOf = (route: Pick<DomainRoute, 'serviceId'> & Partial<Pick<DomainRoute, 'access'>>): string =>
+  route.access?.serviceId ?? route.serviceId
 
 /**
  * The table of all domains of the cluster, from the labels of its services. The API refuses conflicts, but an automatic
@@ -68,9 +71,13 @@ export class RoutingTable {
       holdLimitMs: limitMs,
       isRestartPlanned: limitMs > 0 && stored !== null && isRestartPlanned(this.view, stored),
     }
+    const owner = { serviceId: service.id, options: redirectOptions(target.options) }
     const conflicts = [
       ...labels.routes.map(({ name, path, port, checkPath = '' }) =>
         this.#addRoute(name, { ...target, path, port, checkPath }, this.tlsOf(service, labels, name)),
+      ),
+      ...labels.urlRedirects.map(({ name, path, url }) =>
+        this.#addRoute(name, { ...owner, path, url }, this.tlsOf(service, labels, name)),
       ),
       ...labels.redirects.map((name) => {
         const other = this.domains.get(name)
@@ -78,7 +85,14 @@ export class RoutingTable {
         const tls = this.tlsOf(service, labels, name)
         const error = wildcardError(name, tls, this.settings)
         if (error) return error
-        this.domains.set(name, { routes: [], redirectTo: labels.routes[0]!.name, tls, serviceIds: [service.id] })
+        const redirects = owner.options ? [{ ...owner, path: '', url: '' }] : []
+        this.domains.set(name, {
+          routes: [],
+          redirects,
+          redirectTo: labels.routes[0]!.name,
+          tls,
+          serviceIds: [service.id],
+        })
         return null
       }),
     ]
@@ -94,25 +108,32 @@ export class RoutingTable {
     const users = labels.authSecret ? findFile(this.view, spec, 'secret', labels.authSecret) : null
     if (page instanceof ShoalError) this.pageErrors.set(id, page.message)
     const errorPageId = page instanceof ShoalError ? '' : (page?.id ?? '')
-    const route = DomainRoute.create({ serviceId: id, h2c: labels.isH2c, h2cOnly: labels.isH2cOnly, errorPageId })
+    const route = DomainRoute.create({
+      serviceId: id,
+      h2c: labels.isH2c,
+      h2cOnly: labels.isH2cOnly,
+      errorPageId,
+      options: routeOptionsOf(this.view, spec, labels),
+    })
     if (!users && labels.allow.length === 0) return route
     const auth = users instanceof ShoalError ? { error: users.message } : { usersId: users?.id ?? '' }
     const access = RouteAccess.create({ serviceId: id, allow: [...labels.allow], ...auth })
     return { ...route, serviceId: RESTRICTED_SERVICE_ID, access }
   }
 
-  #addRoute(name: string, route: DomainRoute, tls: string): string | null {
+  #addRoute(name: string, route: DomainRoute | DomainRedirect, tls: string): string | null {
     const error = wildcardError(name, tls, this.settings)
     if (error) return error
-    const domain = this.domains.get(name) ?? { routes: [], redirectTo: '', tls, serviceIds: [] }
+    const domain = this.domains.get(name) ?? { routes: [], redirects: [], redirectTo: '', tls, serviceIds: [] }
     if (domain.redirectTo !== '') return this.#inUse(name, domain.serviceIds[0]!)
-    const other = domain.routes.find((r) => r.path === route.path)
+    const other = [...domain.routes, ...domain.redirects].find((r) => r.path === route.path)
     if (other) return this.#inUse(name + route.path, serviceIdOf(other))
     if (withoutVersion(domain.tls) !== withoutVersion(tls)) {
       const owner = serviceName(this.view.get('service', domain.serviceIds[0]!))
       return `domain ${name} has one certificate, and service ${owner} uses ${TLS_LABEL}=${domain.tls} for it, not ${tls}: use the same value`
     }
-    domain.routes.push(route)
+    if ('url' in route) domain.redirects.push(route)
+    else domain.routes.push(route)
     if (!domain.serviceIds.includes(serviceIdOf(route))) domain.serviceIds.push(serviceIdOf(route))
     this.domains.set(name, domain)
     return null

@@ -11,6 +11,7 @@ import {
 } from '#proto'
 import type { AddressState } from '../../common/api/gateway.js'
 import { isPortOpen } from '../../common/rules/listening.js'
+import { type Header, rateText } from '../../common/rules/route-options.js'
 import { isReady, toWallMs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { publicAddresses } from './address-set.js'
@@ -55,6 +56,11 @@ export interface RouteSummary {
   /** The names of the secret with the users, and of the config with the error page; "" for none. */
   readonly authSecret: string
   readonly errorPageConfig: string
+  /** The values of their labels, such as "all" and "600/m"; "" for the defaults. */
+  readonly compression: string
+  readonly rateLimit: string
+  readonly headers: readonly Header[]
+  readonly isInMaintenance: boolean
   /** Why no request passes; "" if the access rules can be applied. */
   readonly error: string
   /** The gateways on which it answers with errors, or fails its check. */
@@ -70,6 +76,7 @@ export interface DomainSummary {
   readonly wildcard: string
   readonly services: readonly string[]
   readonly routes: readonly RouteSummary[]
+  readonly redirects: readonly { readonly path: string; readonly url: string; readonly service: string }[]
   readonly redirectTo: string
   readonly certificate: Pick<DomainCertificate, 'issuer' | 'serial' | 'notBeforeMs' | 'notAfterMs'> | null
   /** When a certificate is ordered next; 0 for now, null for never. */
@@ -154,6 +161,9 @@ export function summarizeDomain(
       ...summarizeRoute(view, route),
       failingOn: nodes.filter((node) => isFailingOn(node, domain, route)).map(nodeName),
     })),
+    redirects: domain.redirects.flatMap(({ path, url, serviceId }) =>
+      url ? { path, url, service: serviceName(view.get('service', serviceId)) } : [],
+    ),
     redirectTo: domain.redirectTo,
     certificate: certificate && {
       issuer: certificate.issuer,
@@ -174,7 +184,7 @@ const isFailingOn = (node: Node, { id }: Domain, { path }: DomainRoute): boolean
   (node.description?.gateway?.failingRoutes.some((r) => r.domain === id && r.path === path) ?? false)
 
 function summarizeRoute(view: ReadView, route: DomainRoute): Omit<RouteSummary, 'failingOn'> {
-  const { path, port, h2c, h2cOnly, access, errorPageId } = route
+  const { path, port, h2c, h2cOnly, access, errorPageId, options } = route
   return {
     path,
     port,
@@ -188,6 +198,10 @@ function summarizeRoute(view: ReadView, route: DomainRoute): Omit<RouteSummary, 
     allow: access?.allow ?? [],
     authSecret: view.get('secret', access?.usersId ?? '')?.spec?.annotations?.name ?? '',
     errorPageConfig: view.get('config', errorPageId)?.spec?.annotations?.name ?? '',
+    compression: options?.compression ?? '',
+    rateLimit: options?.rateLimit ? rateText(options.rateLimit) : '',
+    headers: options?.headers ?? [],
+    isInMaintenance: Boolean(options?.maintenance),
     error: access?.error ?? '',
   }
 }

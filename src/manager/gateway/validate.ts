@@ -22,13 +22,16 @@ import {
   type DomainLabels,
   hasSuffix,
   internalSuffixes,
+  namesOf,
   parseDomainLabels,
   secretOf,
   storedDomainLabels,
 } from './labels.js'
 import { ensureGatewayNetwork } from './network.js'
 import { ingressGatewayPorts, portHolders, waitingText } from './port-holders.js'
+import { redirectLoopWarnings } from './redirect-checks.js'
 import { type FileKind, findFile, scopedName } from './route-files.js'
+import { admitRouteOptions, compressionWarnings } from './route-options.js'
 import { RoutingTable, serviceName } from './routing-table.js'
 
 /**
@@ -58,12 +61,13 @@ export function admitDomains(tx: Transaction, { id, spec }: { id: string; spec: 
   const stored = tx.get('service', id)?.spec
   const files = (own: ServiceSpec): unknown[] => [payloadReferences(own, 'secret'), payloadReferences(own, 'config')]
   if (stored && equal(storedDomainLabels(stored), labels) && equal(files(stored), files(spec))) return
+  admitRouteOptions(tx, labels)
   for (const kind of ['secret', 'config'] as const) checkFile(tx, spec, labels, kind)
   const table = new RoutingTable(tx, id)
   const conflict = table.add({ id, spec }, labels)
   if (conflict) throw refused('domainInUse', conflict)
   const before = new RoutingTable(tx).domains
-  for (const name of new Set([...labels.routes.map((r) => r.name), ...labels.redirects])) {
+  for (const name of namesOf(labels)) {
     const tls = table.tlsOf({ spec }, labels, name)
     // A certificate that has expired since must not block other changes of the service.
     const isUnchanged = before.get(name)?.tls === tls && before.get(name)?.serviceIds.includes(id)
@@ -118,6 +122,8 @@ export function domainWarnings(view: ReadView, serviceId: string): string[] {
     ...routeOptionWarnings(service),
     ...allowListWarnings(view, service),
     ...chainWarnings(view, service),
+    ...compressionWarnings(view, service),
+    ...redirectLoopWarnings(view, service),
   ]
   if (gateway.spec?.acmeDirectory) return warnings
   const needsAcme = [...new RoutingTable(view).domains].find(

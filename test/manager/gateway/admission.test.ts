@@ -51,6 +51,10 @@ test('names are normalized, and entries may be on several lines', (t) => {
         { name: 'example.com', path: '/Api/v1', port: 80 },
       ],
       redirects: [],
+      urlRedirects: [],
+      compression: '',
+      headers: [],
+      rateLimit: null,
       tls: 'none',
       isH2c: false,
       isH2cOnly: false,
@@ -93,7 +97,7 @@ test('only names, paths and ports pass', (t) => {
   t.throws(withDomain('shoal.domain.snippet', 'x'), { message: /it is not known/ })
   t.throws(withDomain('shoal.domain.tls', 'secret:../x'), { message: /is not one of acme/ })
   t.throws(withDomain('shoal.domain.redirect', 'a.test'), { message: /also in shoal\.domain/ })
-  t.throws(withDomain('shoal.domain.redirect', 'b.test/x'), { message: /is not a domain name/ })
+  t.throws(withDomain('shoal.domain.redirect', 'b.test/x'), { message: /is not NAME\[\/PATH\]=URL/ })
 })
 
 test('a name and path belong to one service, and a name has one kind of certificate', async (t) => {

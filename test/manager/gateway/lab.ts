@@ -1,6 +1,7 @@
 import type { ExecutionContext } from 'ava'
 import { type Domain, GatewaySpec, GatewayStatus, NodeRole, type Service } from '#proto'
 import { type Clock, nullLogger, timerOf } from '../../../src/common/index.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { DnsChecks } from '../../../src/manager/gateway/dns-checks.js'
 import { GatewayControl } from '../../../src/manager/gateway/index.js'
 import { CertificateIssuer } from '../../../src/manager/gateway/issuer.js'
@@ -56,10 +57,7 @@ export class DomainLab {
   static async create(t: ExecutionContext): Promise<DomainLab> {
     const clock = new FakeClock(Math.floor(Date.now() / 1000) * 1000)
     const lab = new DomainLab(await ControlLab.create(clock), clock)
-    await lab.control.node(
-      { id: NODE_ID, role: NodeRole.MANAGER },
-      { hostname: 'm1', features: ['gateway', 'acme-eab', 'acme-dns', 'gateway-route-options'] },
-    )
+    await lab.control.node({ id: NODE_ID, role: NodeRole.MANAGER }, { hostname: 'm1', features: [...FEATURES] })
     await lab.ca.start()
     const reconciler = new DomainReconciler({ store: lab.store, clock: lab.clock, logger: nullLogger })
     t.teardown(async () => {

@@ -1,4 +1,6 @@
+import { isDeepStrictEqual } from 'node:util'
 import { DnsSpec, SecretSpec } from '#proto'
+import { STACK_LABEL } from '../../../../src/common/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { DOMAIN_ACTIONS } from '../../../integration/operations/shared/actions.js'
 import type { DomainDriver } from '../../../integration/operations/shared/driver.js'
@@ -12,6 +14,8 @@ export const WILDCARD = '*.preview.example.com'
 const DOMAINS = ['www.example.com', 'blog.example.com', 'pr-1.preview.example.com']
 const DNS = DnsSpec.create({ provider: 'fake', credentialsSecret: 'dns', domains: [WILDCARD] })
 const labels = (domain: string) => ({ 'shoal.domain': `${domain}:80` })
+
+const SHOP_DOMAIN = 'shop.example.com'
 
 const failureOf = (sim: Simulation, name: string) =>
   sim.view().get('domain', sim.view().get('domain', name)?.wildcard || name)?.failure
@@ -51,8 +55,26 @@ export const gateway: Workload = {
           annotations: annotations('site', labels(pick(rng, DOMAINS))),
         })),
     },
+    {
+      name: 'switch maintenance mode',
+      async run({ sim, rng }) {
+        const own = { ...labels(SHOP_DOMAIN), 'shoal.domain.tls': 'none', [STACK_LABEL]: 'kiosk' }
+        if (!sim.service('kiosk_web')) await createService(sim, 'kiosk_web', { labels: own })
+        const request = { stack: 'kiosk', enabled: rng.random() < 0.6, allow: pick(rng, [[], ['192.0.2.1']]) }
+        await sim.call(({ features }) => features.gateway.setMaintenance(request))
+      },
+    },
   ],
   checks: [
+    {
+      name: 'maintenance mode',
+      end(sim, fail) {
+        const [stored = null] = sim.view().cluster()!.gateway!.maintenance
+        const [route] = sim.view().get('domain', SHOP_DOMAIN)?.routes ?? []
+        if (route && !isDeepStrictEqual(route.options?.maintenance ?? null, stored))
+          fail(`${SHOP_DOMAIN} does not have the maintenance mode of its stack`)
+      },
+    },
     {
       name: 'domains',
       end(sim, fail) {
@@ -68,5 +90,5 @@ export const gateway: Workload = {
       },
     },
   ],
-  explains: (sim, { kind }) => kind === 'certificate_failed' && sim.hadFault(),
+  explains: (sim, { kind }) => kind === 'stack_in_maintenance' || (kind === 'certificate_failed' && sim.hadFault()),
 }
