@@ -1,5 +1,5 @@
 // npm run bench -- gateway [ROUNDS [SECONDS [DOMAINS [RATE]]]]: the gateway beside Traefik and Caddy: its latency at RATE requests a
-// second, that of new connections, and its highest rate; the time until a new task gets requests; many domains. It needs wrk. PROXIES
+// second, that of new connections, and its highest rates for 1 kB and a compressed page; the time until a new task gets requests; many domains. It needs wrk. PROXIES
 // names a directory with traefik, caddy and k6; without it micromamba installs conda-forge's. All of them run in a lab, which has no
 // route to the outside.
 import { execFileSync, spawn } from 'node:child_process'
@@ -8,7 +8,9 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
+import { gunzipSync } from 'node:zlib'
 import { GATEWAY_NAME } from '../build/src/common/rules/gateway.js'
+import { canCompress } from '../build/src/common/rules/route-options.js'
 import { netnsPath } from '../build/src/lab/kernel.js'
 import { ADMIN_SOCKET, SOCKETS_DIR } from '../build/src/worker/gateway/haproxy-config.js'
 import { call, docker, header, image, median, running, SHOALD, swarm, until, withLab } from './lib.mjs'
@@ -20,6 +22,10 @@ const HANDSHAKE_RATE = fixedRate / 10
 const PORTS = { shoal: 443, traefik: 8443, caddy: 9443 }
 /** As for the gateway's container. Each proxy writes its access log to the standard output, in its default format. */
 const LOG_FLAGS = ['--log-driver', 'json-file', '--log-opt', 'max-size=20m', '--log-opt', 'max-file=5']
+/** The requests of the rows with the highest rates. The page is compressed from HAProxy 3.0 on. */
+const SMALL = { path: '/', flags: [] }
+const PAGE = { path: '/page', flags: ['-H', 'Accept-Encoding: gzip'] }
+const PAGE_BYTES = 70_000
 const CLIENT = resolve('bench/gateway/client.mjs')
 const programs = process.env.PROXIES ?? resolve('build/proxies/bin')
 const PROGRAMS = ['traefik', 'caddy', 'k6']
@@ -42,11 +48,19 @@ await withLab({ name: 'bgw', subnet: '10.93.39', engine: SHOALD }, async (lab) =
   })
   const versions = PROGRAMS.map((name) => `${name} ${versionOf(join(programs, name), 'version')}`)
   console.log(`HAProxy ${Nodes[0].HAProxy}, ${versions.join(', ')}`)
-  const context = { lab, host, web, file }
+  const context = { lab, host, web, file, compresses: canCompress(Nodes[0].HAProxy) }
   await compareProxies(context)
   await measureNewTask(context)
   await measureManyDomains(context, file('root.pem', InternalCA))
 })
+
+/** Returns a page of HTML with the text of the reference, which compresses as real pages do. */
+function htmlPage() {
+  const lines = ['gateway', 'projects', 'volumes', 'backups', 'monitoring', 'commands'].flatMap((name) =>
+    readFileSync(`docs/reference/${name}.md`, 'utf8').split('\n'),
+  )
+  return Buffer.from(lines.map((line) => `<p class="text">${line}</p>`).join('\n')).subarray(0, PAGE_BYTES)
+}
 
 /** Each proxy is a container with a port in host mode, and reaches the same task over an overlay network. */
 async function startProxies({ host, web, file }) {
@@ -61,7 +75,7 @@ async function startProxies({ host, web, file }) {
     docker(host, 'service', 'create', '-d', '--name', name, ...shared, ...flags, web, 'chroot', '/host', ...command)
     return (await running(host, name, 1, 120))[0]
   }
-  const origin = `global\n  maxconn 5000\n  nbthread 1\nfrontend origin\n  mode http\n  timeout client 1m\n  bind :80\n  http-request return status 200 content-type text/plain string ${'x'.repeat(1000)}\n`
+  const origin = `global\n  maxconn 5000\n  nbthread 1\n  tune.bufsize ${2 * PAGE_BYTES}\nfrontend origin\n  mode http\n  timeout client 1m\n  bind :80\n  http-request return status 200 content-type text/html file ${file('page.html', htmlPage())} if { path ${PAGE.path} }\n  http-request return status 200 content-type text/plain string ${'x'.repeat(1000)}\n`
   const labels = ['-l', `shoal.domain=${NAME}`, '-l', 'shoal.domain.tls=secret:bench']
   const task = await service('origin', labels, ['/usr/sbin/haproxy', '-f', file('origin.cfg', origin)])
   const address = task.NetworksAttachments[0].Addresses[0].split('/')[0]
@@ -81,20 +95,53 @@ async function startProxies({ host, web, file }) {
     `--entryPoints.https.address=:${PORTS.traefik}`,
     `--providers.file.filename=${file('traefik.yml', JSON.stringify(dynamic))}`,
   ])
-  const caddyfile = `{\nadmin off\nauto_https off\nocsp_stapling off\npersist_config off\n}\nhttps://${NAME}:${PORTS.caddy} {\nlog {\noutput stdout\n}\ntls ${cert} ${key}\nreverse_proxy ${address}:80 {\ntransport http {\nkeepalive_idle_conns_per_host 200\n}\n}\n}\n`
+  const caddyfile = `{\nadmin off\nauto_https off\nocsp_stapling off\npersist_config off\n}\nhttps://${NAME}:${PORTS.caddy} {\nlog {\noutput stdout\n}\ntls ${cert} ${key}\nencode ${PAGE.path} gzip\nreverse_proxy ${address}:80 {\ntransport http {\nkeepalive_idle_conns_per_host 200\n}\n}\n}\n`
   await service('caddy', publish('caddy'), [join(programs, 'caddy'), 'run', '--config', file('Caddyfile', caddyfile)])
 }
 
 /** Returns the most requests a second that a proxy serves, by HTTP/1.1. */
-async function highestRate({ lab, host, file }, port, duration) {
+async function highestRate({ lab, host, file }, port, duration, { path, flags } = SMALL) {
   // wrk takes the name for SNI from the URL, so it gets a hosts file of its own.
   const hosts = file('hosts', `${host.address} ${NAME}\n`)
   const withHosts = ['unshare', '-m', 'sh', '-c', 'mount --bind "$0" /etc/hosts && exec "$@"', hosts]
-  const wrk = ['wrk', '-t1', `-c${CONNECTIONS}`, `-d${duration}s`, '--timeout', '10s', `https://${NAME}:${port}/`]
+  const wrk = [
+    'wrk',
+    '-t1',
+    `-c${CONNECTIONS}`,
+    `-d${duration}s`,
+    '--timeout',
+    '10s',
+    ...flags,
+    `https://${NAME}:${port}${path}`,
+  ]
   const output = await lab.inNetns(lab.plan.switchNetns, [...withHosts, ...wrk])
   const rate = Number(/Requests\/sec: +([\d.]+)/.exec(output)?.[1])
   if (!(rate > 0) || /Non-2xx|Socket errors/.test(output)) throw new Error(`port ${port}: ${output}`)
   return rate
+}
+
+/** Returns the size of the page as a proxy sends it. @throws unless it is compressed and complete */
+async function compressedBytes({ lab, host, file }, port) {
+  const target = ['--resolve', `${NAME}:${port}:${host.address}`, `https://${NAME}:${port}${PAGE.path}`]
+  const curl = ['curl', '-fsS', '--noproxy', '*', '--cacert', file('cert.pem'), '-o', file('page.gz'), ...PAGE.flags]
+  await lab.inNetns(lab.plan.switchNetns, [...curl, ...target])
+  const body = readFileSync(file('page.gz'))
+  if (gunzipSync(body).length !== PAGE_BYTES) throw new Error(`port ${port}: the page is not complete`)
+  return body.length
+}
+
+/** Compares the highest rates for a compressed page. Caddy has `encode gzip` with its default level. */
+async function compareCompression(context) {
+  if (!context.compresses) return console.log('  a compressed page: not measured, since it needs HAProxy 3.0 or newer')
+  const results = { shoal: [], caddy: [] }
+  for (let round = 0; round < rounds; round++)
+    for (const [name, values] of Object.entries(results))
+      values.push({
+        bytes: await compressedBytes(context, PORTS[name]),
+        rate: await highestRate(context, PORTS[name], seconds, PAGE),
+      })
+  printRow(`the most pages of ${PAGE_BYTES / 1000} kB a second, gzip`, results, ({ rate }) => rate, 0)
+  printRow('their compressed size in kB', results, ({ bytes }) => bytes / 1000, 1)
 }
 
 /** Returns a proxy's latencies at the fixed rates, by HTTP/2. */
@@ -149,6 +196,7 @@ async function compareProxies(context) {
   for (const [kind, title] of Object.entries(titles))
     for (const rank of ['p50', 'p99']) printRow(`${title}, ${rank} in ms`, results, (round) => round[kind][rank], 2)
   printRow('the most requests a second', results, ({ rate }) => rate, 0)
+  await compareCompression(context)
   for (const [name, values] of Object.entries(results)) {
     const sum = (countOf) => values.reduce((total, round) => total + countOf(round), 0)
     const sent = sum(({ warm, handshakes }) => warm.count + handshakes.count)
