@@ -1,3 +1,4 @@
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: Dockerfiles have such variables too
 // What a project that comes from another proxy gets: the port of its Dockerfile, and a line about the proxy's labels.
 import test from 'ava'
 import { changedRoutes } from '../../../src/cli/deploy/domain-flags.js'
