@@ -139,12 +139,13 @@ test('the labels and maintenance mode are refused until all managers and gateway
   await lab.service('shop_web', labelsOf({ redirect: 'www.a.test' }))
   t.is((await lab.until('a.test', (d) => d.routes[0])).options, null)
   const areRefused = async (message: RegExp): Promise<void> => {
-    for (const options of [
+    const cases: Record<string, string>[] = [
       { compress: 'none' },
       { headers: 'X-A: 1' },
       { 'rate-limit': '1/s' },
       { redirect: 'c.test=https://a.test' },
-    ])
+    ]
+    for (const options of cases)
       await t.throwsAsync(lab.service('shop_other', labelsOf(options, 'b.test')), { message })
     await t.throwsAsync(lab.gateway.setMaintenance({ stack: 'shop', enabled: true, allow: [] }), { message })
   }

@@ -15,7 +15,7 @@ const DOMAINS = ['www.example.com', 'blog.example.com', 'pr-1.preview.example.co
 const DNS = DnsSpec.create({ provider: 'fake', credentialsSecret: 'dns', domains: [WILDCARD] })
 const labels = (domain: string) => ({ 'shoal.domain': `${domain}:80` })
 
-const SHOP_DOMAIN = 'shop.example.com'
+const KIOSK_DOMAIN = 'kiosk.example.com'
 
 const failureOf = (sim: Simulation, name: string) =>
   sim.view().get('domain', sim.view().get('domain', name)?.wildcard || name)?.failure
@@ -58,7 +58,7 @@ export const gateway: Workload = {
     {
       name: 'switch maintenance mode',
       async run({ sim, rng }) {
-        const own = { ...labels(SHOP_DOMAIN), 'shoal.domain.tls': 'none', [STACK_LABEL]: 'kiosk' }
+        const own = { ...labels(KIOSK_DOMAIN), 'shoal.domain.tls': 'none', [STACK_LABEL]: 'kiosk' }
         if (!sim.service('kiosk_web')) await createService(sim, 'kiosk_web', { labels: own })
         const request = { stack: 'kiosk', enabled: rng.random() < 0.6, allow: pick(rng, [[], ['192.0.2.1']]) }
         await sim.call(({ features }) => features.gateway.setMaintenance(request))
@@ -70,9 +70,9 @@ export const gateway: Workload = {
       name: 'maintenance mode',
       end(sim, fail) {
         const [stored = null] = sim.view().cluster()!.gateway!.maintenance
-        const [route] = sim.view().get('domain', SHOP_DOMAIN)?.routes ?? []
+        const [route] = sim.view().get('domain', KIOSK_DOMAIN)?.routes ?? []
         if (route && !isDeepStrictEqual(route.options?.maintenance ?? null, stored))
-          fail(`${SHOP_DOMAIN} does not have the maintenance mode of its stack`)
+          fail(`${KIOSK_DOMAIN} does not have the maintenance mode of its stack`)
       },
     },
     {
