@@ -26,6 +26,9 @@ import { serviceJson } from './convert/service.js'
 import { nodeJson } from './convert/swarm.js'
 import { protectionJson } from './convert/volume-protection.js'
 
+/** The kinds of problems whose subject has the name of a stack. */
+const STACK_PROBLEM_KINDS = ['copy_incomplete', 'data_release_mismatch', 'env_pending', 'release_rolled_back', 'stack_in_maintenance']
+
 const EMPTY = { Nodes: [], Services: [], RunningTasks: {} } as const
 
 /** The response of `GET /shoal/status` on a manager (docs/api.md). With `stack`, only what belongs to that stack. */
@@ -37,7 +40,7 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
   )
   const isOfStack = (p: Problem): boolean =>
     concerns(p, services) ||
-    (['copy_incomplete', 'data_release_mismatch', 'env_pending', 'release_rolled_back'].includes(p.kind) &&
+    (STACK_PROBLEM_KINDS.includes(p.kind) &&
       p.subject.name === stack) ||
     (p.subject.type === 'volume' && volumes.some(({ name }) => name === p.subject.name))
   const problems =

@@ -4,6 +4,7 @@
 import { conflict } from '../../common/index.js'
 import { type FeatureName, versionNeededFor } from '../../common/rules/features.js'
 import { isDeploying } from '../objects/stack.js'
+import { usesSiteOptions } from '../objects/gateway.js'
 import type { ReadView } from '../objects/store-contract.js'
 
 interface StoredFeature {
@@ -19,6 +20,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     feature: 'verified-updates',
     what: 'the state of a deploy in progress',
     isInUse: (view) => view.list('deployment').some((deployment) => isDeploying(deployment) && deployment.verification),
+  },
+  {
+    feature: 'gateway-site-options',
+    what: "the gateway's headers, redirects, rate limits and maintenance mode",
+    isInUse: usesSiteOptions,
   },
 ]
 

@@ -15,7 +15,7 @@ import { isWildcard } from '../../common/rules/gateway.js'
 import { findLabel } from '../../common/rules/label-table.js'
 import type { Labels } from '../../common/rules/labels.js'
 import { matchesStack } from '../../common/rules/stack-pattern.js'
-import { normalName, storedDomainLabels } from '../gateway/labels.js'
+import { namesOf, normalName, storedDomainLabels } from '../gateway/labels.js'
 import { scopedName } from '../gateway/route-files.js'
 import { equal, stackOf } from '../objects/index.js'
 import { AVOID_LABEL, WITH_LABEL } from '../placement/placement-labels.js'
@@ -68,7 +68,7 @@ function checkDomains(value: string, context: ServiceContext): Denial[] {
   const { scope } = context
   return labelEntries(value).flatMap((entry) => {
     const name = domainIn(entry)
-    const denials = checkDomain(name, scope, /\/[^:]*/.exec(entry)?.[0])
+    const denials = checkDomain(name, scope, /^[^/=]*(\/[^:=]*)/.exec(entry)?.[1])
     if (coveringGrants(name, scope).length > 0) return denials
     return keepsDomainLabels(context) ? [] : asConflicts(DOMAIN_CHANGE, denials)
   })
@@ -88,7 +88,7 @@ export function checkRemovedDomains({ scope, spec, name }: ServiceContext): Find
 /** The conflict of a change of domain labels. A stored service never has it. */
 const DOMAIN_CHANGE = 'domain labels'
 
-const domainIn = (entry: string): string => normalName(entry.split(/[/:]/)[0]!)
+const domainIn = (entry: string): string => normalName(entry.split(/[/:=]/)[0]!)
 
 /** Returns the domain labels of a service, and those of its containers. */
 const domainLabelsOf = (spec: ServiceSpec | null): Labels[] =>
@@ -140,8 +140,7 @@ export function domainClaims(view: ReadView): { readonly domain: string; readonl
   const served = view.list('service').flatMap(({ spec, pendingDelete }) => {
     const labels = spec && !pendingDelete ? storedDomainLabels(spec) : null
     if (!labels || labels instanceof ShoalError) return []
-    const domains = [...labels.routes.map((route) => route.name), ...labels.redirects]
-    return domains.map((domain) => ({ domain, stack: stackOf(spec) }))
+    return namesOf(labels).map((domain) => ({ domain, stack: stackOf(spec) }))
   })
   const granted = view
     .list('stackAllowlist')

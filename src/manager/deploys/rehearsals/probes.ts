@@ -6,6 +6,7 @@ import { domainPorts, PORT_TIMEOUT_MS } from '../../../common/rules/listening.js
 import { ASSETS_LABEL } from '../../../common/rules/page-assets.js'
 import { nameInCopy } from '../../../common/rules/sealed-copy.js'
 import { EPHEMERAL_PORT_MIN, portsText } from '../../../common/rules/startup.js'
+import { withoutRedirectedPaths } from '../../gateway/redirect-checks.js'
 import { clusterMs, hasEndedByItself, isReady, isRunning, runsOnce, statusMs } from '../../objects/index.js'
 import { expectedPorts, verificationsOf } from '../../releases/index.js'
 import { hasCompleted, isExpectedToComplete } from '../stacks/active-services.js'
@@ -267,7 +268,7 @@ async function plannedRequests(
         return []
       }
       const pages =
-        compared?.filter((failure) => failure.route === route).map(comparedPage) ?? pagesToRequest(one, reports)
+        compared?.filter((failure) => failure.route === route).map(comparedPage) ?? pagesToRequest(one, withoutRedirectedPaths(reports, specs))
       const check = { ...one.check, Host: visitedHost(one, reports) ?? one.check.Host }
       const task = () => tasksNamed(modules.store.view(), name).find(isRunning)
       return [{ service, name, task, route, pages, check, knownRootStatus, allRoutes }]
