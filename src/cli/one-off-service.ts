@@ -27,7 +27,7 @@ import { checkoutOf } from './deploy/checkout.js'
 import type { DeployContext } from './deploy/contract.js'
 import { checkLocalWriters, confirmCopies, sendSources } from './deploy/data.js'
 import { isProjectData } from './deploy/data-group.js'
-import { type Definition, loadDefinition } from './deploy/definition.js'
+import { type Definition, fetchStoredState, loadDefinition } from './deploy/definition.js'
 import { nameProjectImages } from './deploy/images.js'
 import { abortOnInterrupt } from './deploy/interrupt.js'
 import { isLocalSource } from './deploy/local-paths.js'
@@ -74,11 +74,8 @@ export async function prepareOneOffService(
 ): Promise<ServiceSpec> {
   const { api } = stack
   const context = withProfilesOf(stack, request.service)
-  const definition = await loadDefinition(
-    context,
-    (name) => fetchProjectRecord(api, name),
-    () => false,
-  )
+  const stored = await fetchStoredState(context, (name) => fetchProjectRecord(api, name))
+  const definition = await loadDefinition(context, stored)
   checkImports(stack, definition.project, request.service)
   const run = await createDeploy(
     context,

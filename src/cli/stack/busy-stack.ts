@@ -38,18 +38,26 @@ interface WaitOptions {
   readonly timeoutSeconds: number | undefined
 }
 
-/**
- * Runs a deploy or rollback. Whenever the stack is busy, it waits, and then runs it again from the start.
- * @throws StackBusy when all waits together have taken too long
- */
-export async function retryWhileBusy(
-  { context, progress, timeoutSeconds }: WaitOptions,
-  attempt: () => Promise<void>,
-): Promise<void> {
+/** Runs a rollback. Whenever the stack is busy, it waits, and then runs it again from the start. @throws as `busyWaiter` */
+export async function retryWhileBusy(options: WaitOptions, attempt: () => Promise<void>): Promise<void> {
+  const wait = busyWaiter(options)
+  for (;;) {
+    try {
+      return await attempt()
+    } catch (error) {
+      if (!(error instanceof StackBusy)) throw error
+      await wait(error)
+    }
+  }
+}
+
+/** Returns a function that waits until a stack is no longer busy. It throws StackBusy when all waits together have taken too long. */
+export function busyWaiter({ context, progress, timeoutSeconds }: WaitOptions): (busy: StackBusy) => Promise<void> {
   const limitMs = timeoutSeconds === undefined ? JOB_WAIT_MS : timeoutSeconds * 1000
   const say = (line: string): void => context.cli.err(`${printable(line, 2000)}\n`)
   let waitedMs = 0
-  const wait = async ({ reason: first, stackName: stack, request }: StackBusy): Promise<void> => {
+  return async ({ reason: first, stackName: stack, request }: StackBusy): Promise<void> => {
+    progress.close()
     const api = await context.api()
     const startMs = systemClock.monotonic() - waitedMs
     let shown = { reason: '', atMs: 0 }
@@ -66,15 +74,6 @@ export async function retryWhileBusy(
       reason = await busyReason(api, stack, request)
       pauseMs = Math.max(POLL_MS, PAUSE_FACTOR * (systemClock.monotonic() - askedMs))
     }
-  }
-  for (;;) {
-    try {
-      return await attempt()
-    } catch (error) {
-      if (!(error instanceof StackBusy)) throw error
-      progress.close()
-      await wait(error)
-      say(`Planning again after ${elapsedText(waitedMs)}`)
-    }
+    say(`Planning again after ${elapsedText(waitedMs)}`)
   }
 }
