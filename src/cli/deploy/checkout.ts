@@ -4,7 +4,6 @@ import { resolve } from 'node:path'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
 import { SHOAL_FILE } from '../../common/rules/project-labels.js'
 import { addManagerCommand } from '../add-manager-command.js'
-import type { Context } from '../compose/context.js'
 import { socketOf } from '../dial.js'
 import type { DeployContext } from './contract.js'
 import { findPath, findSource } from './data.js'
@@ -12,6 +11,7 @@ import type { Definition } from './definition.js'
 import { describeDeletions } from './deletions.js'
 import { declaredNames } from './manifest.js'
 import { describeMounts, type ScannedMounts } from './mounts.js'
+import { namesPath } from './named-paths.js'
 
 /** Describes this machine's files and the flags for the leader's plan. */
 export async function checkoutOf(
@@ -48,9 +48,3 @@ export async function checkoutOf(
     AcceptedRemovals: [],
   }
 }
-
-/** Whether a value of a flag names this absolute path, relative to the working directory or to the project. */
-export const namesPath = (context: Context, values: readonly string[] | undefined, path: string): boolean =>
-  (values ?? []).some((given) =>
-    [resolve(context.workingDirectory, given), resolve(context.projectFiles().directory, given)].includes(path),
-  )

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
 import type { ManifestJson, ProjectRecordJson } from '../../common/api/project.js'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
+import type { StackEnvJson } from '../../common/api/stack-env.js'
 import { type Project, selectServices, withoutComments, withoutUnused } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
@@ -15,6 +16,7 @@ import { fetchDeployedStack } from './deployed-stack.js'
 import { deployedAnonymousVolumes } from './image-volumes.js'
 import { shoalFilePath } from './load.js'
 import { findLostVariables } from './lost-variables.js'
+import { namesPath } from './named-paths.js'
 import { omittedOfProject } from './omitted-services.js'
 import { type CopySettings, sealedProject, sealLines } from './sealed-project.js'
 import { checkSentEnvFile } from './sent-env-file.js'
@@ -44,17 +46,49 @@ const TEXT_BYTES_MAX = 64 * 1024
 /** A value that is valid as a text, a tag, a port and a number. */
 const ASSUMED_VALUE = '1'
 
+/** What the cluster stores about a project. */
+export interface StoredState {
+  readonly env: StackEnvJson
+  readonly record: ProjectRecordJson | null
+}
+
+/**
+ * Fetches a project's record, and its variables, with which the context reads the project from now on. If the managers do not
+ * answer, a mistake in the files is reported first.
+ */
+export async function fetchStoredState(
+  context: Context,
+  fetchRecord: (name: string) => Promise<ProjectRecordJson | null>,
+  { services = [], copyOf }: DataFlags = {},
+): Promise<StoredState> {
+  const load = (): unknown => {
+    context.findPathsBehindLink()
+    return read(context, () => {}, localShoalFile(context), services)
+  }
+  const env = await useStoredEnv(context, load, copyOf)
+  context.findPathsBehindLink()
+  const record = await fetchRecord(context.projectName()).catch((error: unknown) => {
+    load()
+    throw error
+  })
+  return { env, record }
+}
+
+function localShoalFile(context: Context): { readonly path: string; readonly text: null } | null {
+  const path = shoalFilePath(context)
+  return existsSync(path) ? { path, text: null } : null
+}
+
 /**
  * Reads a project, with the named services enabled. If the checkout lacks the compose.shoal.yaml of the last deploy, that of the record
  * is read.
  */
 export async function loadDefinition(
   context: Context,
-  fetchRecord: (name: string) => Promise<ProjectRecordJson | null>,
-  isAllowedMissing: (path: string) => boolean,
+  stored: StoredState,
   flags: DataFlags = {},
 ): Promise<Definition> {
-  const loaded = await loadFiles(context, fetchRecord, isAllowedMissing, flags)
+  const loaded = loadFiles(context, stored, flags)
   const settings = copySettings(loaded.project, loaded.record?.Copy ?? null, flags)
   if (!settings) return loaded
   const omitted = await findOmitted(context, loaded.project, settings)
@@ -77,25 +111,18 @@ async function findOmitted(context: Context, project: Project, copy: CopySetting
   )
 }
 
-async function loadFiles(
+function loadFiles(
   context: Context,
-  fetchRecord: (name: string) => Promise<ProjectRecordJson | null>,
-  isAllowedMissing: (path: string) => boolean,
-  { services = [], copyOf }: DataFlags,
-): Promise<Definition> {
+  { env, record }: StoredState,
+  { services = [], allowMissing }: DataFlags,
+): Definition {
   const warn = once(context.warn)
-  const localShoalFile = (): { path: string; text: null } | null => {
-    context.findPathsBehindLink()
-    const path = shoalFilePath(context)
-    return existsSync(path) ? { path, text: null } : null
-  }
-  const env = await useStoredEnv(context, () => read(context, warn, localShoalFile(), services), copyOf)
-  const present = localShoalFile()
+  const present = localShoalFile(context)
   const found = read(context, warn, present, services)
-  const record = await fetchRecord(found.project.name)
   const { ShoalFile = '', ShoalFileText: text = null } = record?.Manifest ?? {}
   const kept = resolve(found.project.directory, ShoalFile)
-  const shoalFile = found.manifest.ShoalFile || text === null || isAllowedMissing(kept) ? present : { path: kept, text }
+  const shoalFile =
+    found.manifest.ShoalFile || text === null || namesPath(context, allowMissing, kept) ? present : { path: kept, text }
   const files = shoalFile === present ? found : read(context, warn, shoalFile, services)
   const lostVariables = findLostVariables(
     files,

@@ -4,8 +4,8 @@ import { Context, type ProjectFlags } from '../compose/context.js'
 import { Progress } from '../compose/progress.js'
 import { checkDeployFlags, deployFlags, type ProgressFlags } from '../stack/deploy-flags.js'
 import { checkCopyFlags, checkRehearsalFlags } from './copy.js'
-import { deployProject, type ProjectDeployFlags } from './deploy-project.js'
-import { withPresentEnv } from './stored-env.js'
+import { deployProject } from './deploy-project.js'
+import type { ProjectDeployFlags } from './prepared-deploy.js'
 
 type Flags = ProjectDeployFlags & ProgressFlags & Omit<ProjectFlags, 'ansi'> & { readonly rollback: boolean }
 
@@ -84,6 +84,6 @@ export function registerDeploy(parent: Command, cli: Cli): void {
         services,
         rollbackOnFailure: flags.rollback && !flags.copyOf,
       }
-      await withPresentEnv(context, () => deployProject(context, options, progress))
+      await deployProject(context, options, progress)
     })
 }

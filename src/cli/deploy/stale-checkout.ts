@@ -1,8 +1,8 @@
 // Keeps a checkout from undoing the commit of another unnoticed (docs/reference/project-record.md, "Stale checkouts").
-import { hash } from 'node:crypto'
 import type { ManifestJson } from '../../common/api/project.js'
 import type { CheckoutJson, DeployedCommit, PlanJson } from '../../common/api/project-plan.js'
 import { printable } from '../../common/printable.js'
+import { variableDigest } from '../../common/rules/variable-digest.js'
 import { Exit } from '../command.js'
 import { StackBusy } from '../stack/deployment.js'
 import { gitState } from './git.js'
@@ -85,13 +85,11 @@ export function describeHistory(
 
 /** Returns a digest of each variable that the Compose files use, by which the leader finds those that have changed. */
 export function variableDigests(
-  stack: string,
   variables: ManifestJson['Variables'],
   lookup: (name: string) => string | undefined,
 ): Record<string, string> {
   const names = variables.map(({ Name }) => Name).filter((name) => lookup(name) && !PATH_VARIABLES.includes(name))
-  const digestOf = (name: string): string => hash('sha256', `${stack}\0${name}\0${lookup(name)}`).slice(0, 32)
-  return Object.fromEntries(names.map((name) => [name, digestOf(name)]))
+  return Object.fromEntries(names.map((name) => [name, variableDigest(name, lookup(name)!)]))
 }
 
 /**

@@ -1,12 +1,9 @@
 // What a project's stored variables add to `shoal deploy` (docs/reference/env.md, "Deploys").
 import { relative } from 'node:path'
 import type { StackEnvJson } from '../../common/api/stack-env.js'
-import { ENV_CHANGED_TEXT, ENV_FILE, isComposeVariable, variableList } from '../../common/rules/stack-env.js'
+import { ENV_FILE, isComposeVariable, variableList } from '../../common/rules/stack-env.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
-
-/** How often a deploy is planned, if the variables change each time before it starts. */
-const ATTEMPTS_MAX = 3
 
 /**
  * Returns the lines of the plan that say where the variables are from. `used` are those that the Compose files use.
@@ -38,16 +35,4 @@ export function storedEnvLines(context: Context, env: StackEnvJson, used: readon
   const overridden = used.filter((name) => differs(name, process.env[name]))
   if (overridden.length > 0) lines.push(`  The shell overrides ${variableList(overridden)} in the Compose files`)
   return lines
-}
-
-/** Runs a deploy, and runs it again if the managers have refused it because the stored variables have changed since its plan. */
-export async function withPresentEnv(context: Context, deploy: () => Promise<void>): Promise<void> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await deploy()
-    } catch (error) {
-      if (attempt === ATTEMPTS_MAX || !(error as Error).message?.includes(ENV_CHANGED_TEXT)) throw error
-      context.warn('the stored variables have changed meanwhile, so the deploy is planned again')
-    }
-  }
 }

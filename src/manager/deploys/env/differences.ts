@@ -1,6 +1,6 @@
 // Compares a stack's stored variables with those of a deploy. Only names leave this file. Pure.
-import { hash } from 'node:crypto'
 import { DeployedEnv, type EnvEntry, type ProjectManifest, type ServiceSpec, type StackEnv } from '#proto'
+import { variableDigest } from '../../../common/rules/variable-digest.js'
 import type { ReadView } from '../../store/index.js'
 import { projectRecord } from '../projects/record.js'
 import { servicesOf } from '../stacks/steps.js'
@@ -11,15 +11,11 @@ export interface Deployed {
   readonly services: readonly ServiceSpec[]
 }
 
-const DIGEST_LENGTH = 16
-
 /** The store's objects are frozen, and the status compares them at each evaluation. */
 const digests = new WeakMap<EnvEntry, string>()
 
 const digestOf = (entry: EnvEntry): string =>
-  digests.getOrInsertComputed(entry, ({ name, value }) =>
-    hash('sha256', `${name}=${value}`, 'base64url').slice(0, DIGEST_LENGTH),
-  )
+  digests.getOrInsertComputed(entry, ({ name, value }) => variableDigest(name, value))
 
 /** Describes the variables for the manifest of a deploy. `mixed` are those of which other services keep another value. */
 export function deployedEnv({ variables }: StackEnv, mixed: readonly string[]): DeployedEnv {

@@ -3,6 +3,7 @@ import type { DeployRequest, ProjectManifest } from '#proto'
 import { STACK_BUSY } from '../../../common/api/deployment.js'
 import type { CheckoutJson, DeployedCommit, VariableChange } from '../../../common/api/project-plan.js'
 import { conflict } from '../../../common/index.js'
+import { isVariableDigest } from '../../../common/rules/variable-digest.js'
 import { hasRollback } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import { deployerText } from '../stacks/deployer-text.js'
@@ -63,7 +64,9 @@ function changedVariables({ variables }: ProjectManifest, checkout: CheckoutJson
   const before = new Map(variables.map(({ name, valueDigest }) => [name, valueDigest]))
   const changes = Object.entries(VariableDigests).flatMap(([Name, digest]): VariableChange | [] => {
     if (!before.has(Name)) return { Name, Change: 'added' }
-    return before.get(Name) === '' || before.get(Name) === digest ? [] : { Name, Change: 'changed' }
+    return [before.get(Name), digest].every(isVariableDigest) && before.get(Name) !== digest
+      ? { Name, Change: 'changed' }
+      : []
   })
   const removed = UnsetVariables.filter((name) => before.get(name))
   return [...changes, ...removed.map((Name): VariableChange => ({ Name, Change: 'removed' }))]
