@@ -1,6 +1,7 @@
 // Converts the manifest of a project between the API and the store. A field has the same name in both, but for its case.
-import { CopyRequest, ProjectManifest, type ProjectRecord, type ProjectRequest } from '#proto'
+import { CopyRequest, ProjectManifest, type ProjectRecord, type ProjectRequest, RecordedCheckout } from '#proto'
 import {
+  type CheckoutRecordJson,
   COPY_STATES,
   type CopyRequestJson,
   type ManifestJson,
@@ -61,7 +62,17 @@ const LOCAL_PATH = {
   FileCount: 'uint32',
 } as const
 
+const CHECKOUT_RECORD = {
+  GitRoots: 'string[]',
+  LeftOutFiles: 'string[]',
+  LeftOutProfiles: 'string[]',
+  EarlierProfiles: 'string[]',
+  PrivateImages: 'string[]',
+  Inputs: [{ Name: 'string', EnvFiles: 'string[]', PresentPaths: 'string', MissingPaths: 'string' }],
+} as const satisfies Record<keyof CheckoutRecordJson, Shape[string]>
+
 export const CHECKOUT = {
+  ...CHECKOUT_RECORD,
   Directory: 'string',
   NodeID: 'string',
   IsLocal: 'boolean',
@@ -85,6 +96,11 @@ export const CHECKOUT = {
   CommitTime: 'uint64',
   ComparedCommits: 'string[]',
   VariableDigests: 'map',
+  HasLocalFiles: 'boolean',
+  FileDigests: 'map',
+  UntrackedFiles: 'string[]',
+  EnvFileDigests: 'map',
+  IsCiJob: 'boolean',
   VolumeLabels: 'map',
   Services: [
     { Name: 'string', Constraints: 'string[]', Mounts: [{ Source: 'string', Target: 'string', Subpath: 'string' }] },
@@ -117,6 +133,7 @@ export const CHECKOUT = {
       ],
       Followed: [{ ...LOCAL_PATH, Name: 'string', SentBytes: 'uint64', SentCount: 'uint32' }],
       HasFileList: 'boolean',
+      ListsTrackedFiles: 'boolean',
     },
   ],
   Files: [{ ...LOCAL_PATH, Repository: 'string', StoredVersions: 'string[]', SameVersions: 'string[]' }],
@@ -217,6 +234,10 @@ export const projectRecordJson = ({
 }: ProjectRecord): ProjectRecordJson => ({
   Name: id,
   Manifest: toJson(manifest ?? ProjectManifest.create(), MANIFEST) as unknown as ManifestJson,
+  Checkout: {
+    ...(toJson(manifest?.checkout ?? RecordedCheckout.create(), CHECKOUT_RECORD) as unknown as CheckoutRecordJson),
+    Origin: manifest?.origins.at(-1) ?? '',
+  },
   HostPaths: hostPaths.map((path) => toJson(path, PATH) as unknown as ProjectPathJson),
   TakeoverID: takeover?.deploymentId ?? '',
   CurrentImages: currentImagesJson(currentImages),

@@ -6,7 +6,7 @@ import { reportFlags } from '../audit/report.js'
 import { strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { timeJson } from '../convert/proto.js'
-import { type Query, text } from '../query.js'
+import { bool, type Query, text } from '../query.js'
 
 type P = { Params: { name: string } }
 
@@ -39,6 +39,7 @@ export function registerStackEnv(app: FastifyInstance, m: ApiModules): void {
       unsetNames: [...(body.Unset ?? [])],
       initialEntries: entriesFrom(body.Initial),
       isImport: body.IsImport ?? false,
+      isForced: bool(http.query as Query, 'force'),
     })
     const { changedNames, initialNames } = await stackEnv().update(request)
     const flagOf = (name: string): string => `--${request.unsetNames.includes(name) ? 'unset' : 'set'} ${name}`

@@ -1,10 +1,11 @@
 // Describes what `shoal deploy` tells the leader about a checkout, and the plan that it gets back (docs/api.md,
 // "Projects").
 import type { Labels } from '../rules/labels.js'
+import type { CheckoutRecordJson } from './project.js'
 import type { UpdateSafetyJson } from './update-safety.js'
 
-/** What only one deploy needs to know beside the manifest. It is not stored. Local paths are as in the manifest. */
-export interface CheckoutJson {
+/** What only one deploy needs to know beside the manifest. Only the fields for the record are stored. Local paths are as in the manifest. */
+export interface CheckoutJson extends Partial<CheckoutRecordJson> {
   /** The project's absolute directory. */
   readonly Directory: string
   /** The manager that the command is connected to, which sets this field. */
@@ -47,12 +48,22 @@ export interface CheckoutJson {
    * has changed since the last deploy, or why none is recognized. It is sent with `Manifest.Code`.
    */
   readonly CodeNotes?: Readonly<Record<string, string>>
-  /** The committer date of the checkout's commit, in seconds since 1970. This field and the next two need a plan with `RecordsCheckout`. */
+  /** The committer date of the checkout's commit, in seconds since 1970. */
   readonly CommitTime?: number
   /** The checkout's own commit, and those of `DeployedCommits`. If another one has been deployed since, the deployment gets 423. */
   readonly ComparedCommits?: readonly string[]
   /** A digest of the value of each of `Manifest.Variables`, by its name. */
   readonly VariableDigests?: Readonly<Record<string, string>>
+  /** Whether the request has the fields of `CheckoutRecordJson`, and the next three. They need a plan with `RecordsLocalFiles`. */
+  readonly HasLocalFiles?: boolean
+  /** A digest of each Compose file after the first, by its path. */
+  readonly FileDigests?: Readonly<Record<string, string>>
+  /** Those of the files that git does not track, and that `-f` does not name. They have to be as the record has them. */
+  readonly UntrackedFiles?: readonly string[]
+  /** A digest of each variable in the local .env, unless the stack has stored variables. */
+  readonly EnvFileDigests?: Readonly<Record<string, string>>
+  /** Whether `DeployedCommits` should also have those of this checkout. It needs a record with `Checkout`. */
+  readonly IsCiJob?: boolean
   /** The labels of x-shoal.volume_labels. */
   readonly VolumeLabels: Labels
   readonly Services: readonly CheckoutService[]
@@ -118,6 +129,8 @@ export interface CheckoutSource extends LocalPathJson {
   readonly Followed: readonly CheckoutFollowed[]
   /** Whether the home knows all files that were sent, so that `Parts` has the changed ones. */
   readonly HasFileList: boolean
+  /** Whether the path has too many files to list, so that `Parts` has only those that git tracks. It needs a record with `Checkout`. */
+  readonly ListsTrackedFiles?: boolean
 }
 
 /** A path below a writable one that `--replace` names, or a file that differs from the one that was sent. */
@@ -385,8 +398,10 @@ export interface PlanJson {
   readonly Method?: { readonly Name: DeployMethod; readonly Cause: string; readonly RollingCause?: string | undefined }
   /** Whether the request should describe the project's own code, in `Manifest.Code`. */
   readonly ComparesMigrations?: boolean
-  /** Whether the request should have `Checkout.CommitTime` and the two fields after it. */
+  /** Always true. The command of 0.9.0 reads it. */
   readonly RecordsCheckout?: boolean
+  /** Whether the request should have `Checkout.HasLocalFiles`. */
+  readonly RecordsLocalFiles?: boolean
   /** The commits of other checkouts that the deploy replaces: the one that runs, and one whose deploy is in progress. */
   readonly DeployedCommits?: readonly DeployedCommit[]
   /** The variables of the Compose files whose values differ from those of the last deploy. */

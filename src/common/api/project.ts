@@ -58,10 +58,38 @@ export interface ProjectImageJson {
   readonly NodeID?: string
 }
 
+/** What the next deploy needs to know about a checkout. Paths are relative to the project's directory. */
+export interface CheckoutRecordJson {
+  /** The commits without a parent, of the last checkout that had the whole history. */
+  readonly GitRoots: readonly string[]
+  /** The local Compose files and profiles that the checkout's deploys leave out. */
+  readonly LeftOutFiles: readonly string[]
+  readonly LeftOutProfiles: readonly string[]
+  /** The profiles of earlier deploys whose services the stack still has. */
+  readonly EarlierProfiles: readonly string[]
+  /** The names of the images that only a login can pull. */
+  readonly PrivateImages: readonly string[]
+  readonly Inputs: readonly InputJson[]
+}
+
+/** What a build or a mounted directory has got of the files that differ between checkouts. */
+export interface InputJson {
+  /** The key of the service that is built, or the directory as in `ProjectPathJson.Path`. */
+  readonly Name: string
+  /** The .env* files that git ignores. */
+  readonly EnvFiles: readonly string[]
+  /** Of a build: six characters for each submodule and LFS file that it had, or "*" if those are too many. */
+  readonly PresentPaths: string
+  /** Of a build: six characters for each path that git had not checked out, or "*" if those are too many. */
+  readonly MissingPaths: string
+}
+
 /** The response of `GET /shoal/stacks/NAME/project`. */
 export interface ProjectRecordJson {
   readonly Name: string
   readonly Manifest: ManifestJson
+  /** The checkout of the last deploy, with its `CheckoutJson.Origin` or "". A manager of 0.9.0 omits it. */
+  readonly Checkout?: CheckoutRecordJson & { readonly Origin: string }
   /** The absolute paths that the project has mounted, also before `stack rm`. */
   readonly HostPaths: readonly ProjectPathJson[]
   /** The deployment whose takeover is in progress, or "". */

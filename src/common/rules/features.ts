@@ -7,6 +7,7 @@ const THIS_RELEASE = '0.10.0'
 
 /** The features of this release. Each has one line, which says what it stands for. A name is never reused. */
 const SINCE_0_10_0 = [
+  'local-files', // a project's root commits, and the files and profiles that only its last checkout has
   'raft-format-6', // format 6 of the Raft log
 ] as const
 

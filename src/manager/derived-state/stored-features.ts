@@ -13,7 +13,13 @@ interface StoredFeature {
 }
 
 /** The features of this release that have stored state. */
-const STORED_FEATURES: readonly StoredFeature[] = []
+const STORED_FEATURES: readonly StoredFeature[] = [
+  {
+    feature: 'local-files',
+    what: "what the projects' records have about their repositories and local files",
+    isInUse: (view) => view.list('projectRecord').some(({ manifest }) => manifest?.checkout),
+  },
+]
 
 /**
  * Checks a node that is about to become a manager, by a join token or by promotion.
