@@ -43,7 +43,9 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
     const image = await resolveImage(m, name, fromRegistry, (reference) =>
       m.cluster.features().stackPolicy.imageOwner(reference, request.caller),
     )
+    const mayNeedLogin = stack !== '' && (hasLogin(auth) || stored) && !image.isBuilt && !image.isCached
     return {
+      Private: mayNeedLogin && (await needsLogin(m, name, { auth: clientAgent(request), signal: gone })),
       Descriptor: image.descriptor,
       Platforms: image.platforms,
       Warning: image.warning,
@@ -131,6 +133,19 @@ export function withStackLogin<T>(
   const own = registryAuth(request)
   const ofCluster = (): Promise<RegistryAuth> => chooseLogin(m, reference, clientAgent(request))
   return withClusterLogin(hasLogin(own) ? own : { ...own, ...stored }, ofCluster, send)
+}
+
+/** Whether a registry refuses a request without a login for an image that it has. It takes one HEAD request. */
+function needsLogin(
+  m: ApiModules,
+  name: string,
+  anonymous: { auth: RegistryAuth; signal: AbortSignal },
+): Promise<boolean> {
+  // The refusal of a token server is the error's cause.
+  const isRefusal = (error: unknown): boolean =>
+    error instanceof ShoalError &&
+    (['unauthorized', 'forbidden', 'notFound'].includes(error.kind) || isRefusal(error.cause))
+  return m.engine.images.remoteDigest(name, anonymous).then(() => false, isRefusal)
 }
 
 /** The given login, or else the cluster's. */

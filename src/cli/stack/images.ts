@@ -167,7 +167,7 @@ export class ImageResolver {
   }
 
   /** Returns why the lookup of an image has failed. An image that was built here needs no lookup. */
-  #failure(image: string, isBuilt: boolean): string | undefined {
+  failureOf(image: string, isBuilt = false): string | undefined {
     const found = this.#digests.get(image)
     return found?.isCached ? found.warning : found || isBuilt ? undefined : this.#errors.get(image)
   }
@@ -177,11 +177,11 @@ export class ImageResolver {
     const services = Object.values(p.services)
     const built = new Set(services.flatMap((s) => (s.build ? s.image! : [])))
     const errors = [...new Set(services.map((s) => s.image!))].flatMap((image) => {
-      const failure = this.#failure(image, built.has(image))
+      const failure = this.failureOf(image, built.has(image))
       return failure ? `failed to resolve the digest of ${plain(image)}: ${failure}` : []
     })
     const lacksLogin = services.some(
-      ({ image }) => !this.sendsLogin && this.#failure(image!, built.has(image!)) && credentials(registryOf(image!)),
+      ({ image }) => !this.sendsLogin && this.failureOf(image!, built.has(image!)) && credentials(registryOf(image!)),
     )
     const remedy = `Nothing was deployed; try again, or omit ${flag}${lacksLogin ? '. For a private image, add --with-registry-auth' : ''}`
     if (errors.length > 0) throw new Exit(1, [...errors, remedy].join('\n'))
@@ -237,7 +237,7 @@ export class ImageResolver {
     const error = found ? undefined : this.#errors.get(image)
     // An unreachable registry is no reason to replace tasks.
     if (before && isSame) {
-      if (this.#failure(image, false)) this.#kept.add(spec.Name)
+      if (this.failureOf(image, false)) this.#kept.add(spec.Name)
       if (error)
         this.warn(`failed to resolve the digest of ${plain(image)}, so a newer image is not deployed: ${error}`)
       return withImage(before.TaskTemplate.ContainerSpec.Image, before.TaskTemplate.Placement?.Platforms)

@@ -25,6 +25,8 @@ export interface ImageDigest {
   readonly isCached: boolean
   /** Whether the image was built or loaded on a node, and is in no registry. */
   readonly isBuilt?: true
+  /** Whether only a login can pull it. Only a lookup for a stack tells that. */
+  readonly isPrivate?: true
   /** The stack that it was built for. */
   readonly stack?: string
   /** The project that it was built for, also if that is no stack. */
@@ -51,6 +53,7 @@ export async function imageDigest(
     Warning?: string
     Cached?: boolean
     Built?: boolean
+    Private?: boolean
     Stack?: string
     Project?: string
     Unconfirmed?: ImageDigest['unconfirmed']
@@ -62,6 +65,7 @@ export async function imageDigest(
     isCached: d.Cached ?? false,
     ...(d.ID && { id: d.ID }),
     ...(d.Built && { isBuilt: true }),
+    ...(d.Private && { isPrivate: true }),
     ...(d.Stack && { stack: d.Stack }),
     ...(d.Project && { project: d.Project }),
     ...(d.Unconfirmed && { unconfirmed: d.Unconfirmed }),
