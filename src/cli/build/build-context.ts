@@ -9,6 +9,7 @@ import { ignoreMatcher, readIgnoreFile } from '../../common/path-patterns.js'
 import { isBackupKeyFile, reportBackupKeyFile } from '../backup-key-files.js'
 import { Exit } from '../command.js'
 import { packPath } from '../container/copy.js'
+import { excludePatterns } from './exclude-patterns.js'
 
 /** The build context that is sent to the engine. */
 export interface SentContext {
@@ -97,7 +98,7 @@ async function fromDirectory(path: string, o: ContextOptions): Promise<SentConte
     throw new Exit(1, `unable to prepare context: context must be a directory: ${resolve(path)}`)
   const root = realpathSync(path)
   const ignoreFile = readIgnoreText(root)
-  const patterns = [...readIgnoreFile(ignoreFile ?? ''), ...(o.excludes ?? [])]
+  const patterns = [...readIgnoreFile(ignoreFile ?? ''), ...excludePatterns(root, o.excludes ?? [])]
   // The engine needs these two even if they are ignored. It removes them itself.
   const kept = new Set(['.dockerignore'])
   const outside = await outsideDockerfile(root, o)

@@ -5,6 +5,7 @@ import { type CallHandlers, type Headers, type IncomingCall, unaryHandler } from
 import { sendFiles } from '../../buildkit/wire/send-files.js'
 import { notFound } from '../../common/errors.js'
 import { credentials, HUB } from '../registry-auth.js'
+import { excludePatterns } from './exclude-patterns.js'
 import { readBlob, writeBlob } from './oci-layout.js'
 import type { Output } from './outputs.js'
 import { walkDirectory } from './send-directory.js'
@@ -43,7 +44,7 @@ export function clientServices(o: SessionResources): CallHandlers {
     if (root === undefined) throw notFound('noFolder', `no access allowed to dir "${name}"`)
     const selection = {
       include: valuesOf(call.headers, 'include-patterns'),
-      exclude: [...valuesOf(call.headers, 'exclude-patterns'), ...(o.excludes ?? [])],
+      exclude: [...valuesOf(call.headers, 'exclude-patterns'), ...excludePatterns(root, o.excludes ?? [])],
       follow: valuesOf(call.headers, 'followpaths'),
     }
     await sendFiles(call.as(FileSync.DiffCopy), walkDirectory(root, selection), () => {})

@@ -118,7 +118,15 @@ export class Context {
   }
 
   #discover(): FoundProject {
-    return this.#withStored(this.#discoverLocal())
+    return { ...this.#withStored(this.#discoverLocal()), ...this.#choice }
+  }
+
+  #choice: Pick<FoundProject, 'name' | 'files' | 'profiles'> | null = null
+
+  /** Reads the project with these files and profiles from now on, or with null, with those that were found. Its name stays. */
+  choose(choice: Pick<FoundProject, 'files' | 'profiles'> | null): void {
+    this.#choice = choice && { ...choice, name: this.projectName() }
+    this.#fullProject = null
   }
 
   #withStored(found: FoundProject): FoundProject {
@@ -132,6 +140,16 @@ export class Context {
   useVariables(variables: ReadonlyMap<string, string> | null): void {
     this.#stored = variables && { variables, isEnvFile: this.isEnvFile, name: this.projectName() }
     this.#fullProject = null
+  }
+
+  /** The Compose files that were found, and that `choose` has left out. */
+  get leftOutFiles(): string[] {
+    return this.#discoverLocal().files.filter((path) => !this.#discover().files.includes(path))
+  }
+
+  /** Whether the project is read with stored variables. */
+  get hasStoredVariables(): boolean {
+    return this.#stored !== null
   }
 
   /** Whether an absolute path is that of the project's .env, also through a symbolic link to its directory. */

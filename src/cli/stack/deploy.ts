@@ -36,6 +36,8 @@ import { followDeployment } from './wait.js'
 
 /** The flags of `stack deploy`. */
 export interface DeployFlags {
+  /** Files and paths of the last deploy that this one does without. Only `shoal deploy` has this flag. */
+  readonly allowMissing?: readonly string[]
   readonly build?: boolean
   readonly cancelOnInterrupt?: boolean
   /** The stack whose data the deploy copies. Only `shoal deploy` has this flag. */
@@ -59,6 +61,8 @@ export interface DeployFlags {
   readonly rollbackOnFailure?: boolean
   /** The containers of `compose up` that the deploy replaces, once a plan has found them. No flag sets this. */
   readonly takenOver?: readonly string[]
+  /** Whether a plan has found other changes, beside which moved tags are not followed. No flag sets this. */
+  readonly keepsMovedImages?: boolean
   readonly waitTimeout?: number
   readonly withRegistryAuth?: boolean
   /** Whether removals are accepted without a confirmation. */
