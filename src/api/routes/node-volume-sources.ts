@@ -20,7 +20,11 @@ type P = { Params: { name: string; id: string } }
 type Body = Partial<
   VersionInfo &
     VersionParts &
-    Record<'Container' | 'Destination' | 'HostPath', string> & { IsReceived: boolean; ReadParts: string[] }
+    Record<'Container' | 'Destination' | 'HostPath', string> & {
+      IsReceived: boolean
+      ReadParts: string[]
+      TrackedFiles: string[]
+    }
 >
 
 const BODY = {
@@ -39,6 +43,7 @@ const BODY = {
   RemovedParts: 'string[]',
   TrackedParts: 'string[]',
   ReadParts: 'string[]',
+  TrackedFiles: 'string[]',
 } as const
 /** A version's record has to fit into an extended attribute. */
 const INFO_BYTES_MAX = 2048
@@ -68,7 +73,9 @@ export function registerNodeVolumeSources(app: FastifyInstance, m: ApiModules): 
     const names = [...parts.Parts, ...parts.RemovedParts]
     checkPartNames(names)
     await withVersion(m, request, (version) =>
-      names.length > 0 ? volumes.sources.commitParts(version, info, parts) : volumes.sources.commit(version, info),
+      names.length > 0
+        ? volumes.sources.commitParts(version, info, parts)
+        : volumes.sources.commit(version, info, body.TrackedFiles),
     )
     return {}
   })

@@ -55,11 +55,16 @@ export class SourceParts {
     return (await readJson<SentFiles>(this.#listPath(id))) ?? { Files: [], IsComplete: id === NO_VERSION }
   }
 
-  /** Lists the files of an upload that replaces the whole volume. `isComplete`: it has all files of its path. */
-  async listUpload(id: string, isComplete: boolean): Promise<void> {
-    const files = await listFiles({ path: this.directory.partialPath(id) })
+  /**
+   * Lists the files of an upload that replaces the whole volume, or only `trackedFiles` if all are too many. `isComplete`: it has
+   * all files of its path.
+   */
+  async listUpload(id: string, isComplete: boolean, trackedFiles?: readonly string[]): Promise<void> {
+    const path = this.directory.partialPath(id)
+    const all = await listFiles({ path })
+    const files = all ?? (trackedFiles && (await listFiles({ path, only: trackedFiles })))
     // Without the list, a deploy compares with the volume's files.
-    if (files) await this.#writeList(id, { Files: [...files], IsComplete: isComplete }).catch(() => {})
+    if (files) await this.#writeList(id, { Files: [...files], IsComplete: isComplete && all !== null }).catch(() => {})
   }
 
   /** Makes an upload a stored version that applies to the installed one. */

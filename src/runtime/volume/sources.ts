@@ -134,14 +134,14 @@ export class VolumeSources {
     })
   }
 
-  /** Stores a received version. A volume that is empty and unused gets it at once. */
-  commit(reference: VersionReference, info: VersionInfo): Promise<void> {
+  /** Stores a received version. A volume that is empty and unused gets it at once. `trackedFiles` are those that git tracks. */
+  commit(reference: VersionReference, info: VersionInfo, trackedFiles?: readonly string[]): Promise<void> {
     return this.#locked(reference.name, async (directory) => {
       this.#takeUpload(reference)
       const upload = directory.partialPath(reference.id)
       const isEmptied = info.IsData && info.Replaces
       if (isEmptied) await inheritOwners({ root: directory.root, staged: upload })
-      await this.#parts(directory).listUpload(reference.id, !info.IsData)
+      await this.#parts(directory).listUpload(reference.id, !info.IsData, trackedFiles)
       const record = isEmptied ? await withContents({ ...info, IsEmptied: true }, upload) : info
       const stored = await directory.commit(reference.id, record)
       // The installation checks this again, but by then the tasks are stopped.
