@@ -1,6 +1,7 @@
 // `shoal volume points`, and `shoal volume restore --point`.
 
 import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
+import type { ProjectRecordJson } from '../../common/api/project.js'
 import { printable } from '../../common/printable.js'
 import type { ReleaseFlags } from '../../common/rules/release-choice.js'
 import {
@@ -12,6 +13,7 @@ import {
   type StartedPointRestoreJson,
   shortPointId,
 } from '../../common/rules/restore-points.js'
+import { STACK_LABEL } from '../../common/rules/stack-label.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, Exit, type ListFlags, printList, readLine } from '../command.js'
 import { ago, rfc3339 } from '../format/units.js'
@@ -95,7 +97,8 @@ export async function restoreFromPoint(cli: Cli, source: string, flags: PointRes
     : `that ${source} had at ${timeOf(plan.Point)}`
   print(destination ? `Volume ${name} gets the data ${data}.` : discardText(plan))
   for (const warning of plan.Warnings) cli.err(`WARNING: ${printable(warning)}\n`)
-  if (!flags.force && !flags.as) await confirmPointRestore(cli, `This stops the tasks that use ${name}.`)
+  if (!flags.force && !flags.as && !(await isOfSealedCopy(api, name)))
+    await confirmPointRestore(cli, `This stops the tasks that use ${name}.`)
   const poller = pollerFor(api, cli)
   const replicas = flags.detach || flags.as ? [] : await runningReplicas(poller, name)
   const { ID, DeployedStack } = await request(plan.Point.ID, false)
@@ -128,6 +131,15 @@ export function discardText({ Volume, Point }: PointRestoreJson): string {
 export async function confirmPointRestore(cli: Cli, warning: string): Promise<void> {
   cli.out(`WARNING! ${printable(warning)}\nAre you sure you want to continue? [y/N] `)
   if (!/^y(es)?$/i.test((await readLine()).trim())) throw new Exit(1, 'nothing was changed: confirm, or use --force')
+}
+
+/** Whether a volume belongs to a sealed copy, whose data can be copied again. */
+async function isOfSealedCopy(api: Api, volume: string): Promise<boolean> {
+  const stack = (await api.get<ClusterVolumeJson>(volumePath(volume))).Labels[STACK_LABEL]
+  if (stack === undefined) return false
+  // A stack that is no project has no record.
+  const record = await api.get<ProjectRecordJson>(`/shoal/stacks/${encodeURIComponent(stack)}/project`).catch(() => null)
+  return Boolean(record?.Copy)
 }
 
 const timeOf = ({ CreatedAt }: RestorePointJson): string => rfc3339(Date.parse(CreatedAt))
