@@ -1,6 +1,16 @@
 import { execFileSync } from 'node:child_process'
 
-const SETTINGS = ['user.name=ann', 'user.email=ann@example.com', 'protocol.file.allow=always', 'commit.gpgsign=false']
+const SETTINGS = [
+  'user.name=ann',
+  'user.email=ann@example.com',
+  'protocol.file.allow=always',
+  'commit.gpgsign=false',
+  // The results are the same whether or not the machine has Git LFS.
+  'filter.lfs.process=',
+  'filter.lfs.clean=',
+  'filter.lfs.smudge=',
+  'filter.lfs.required=false',
+]
 
 /** Runs git in a directory. @throws if it fails */
 export function git(cwd: string, ...args: string[]): void {

@@ -20,6 +20,8 @@ export interface CommandOptions {
   /** The version of an older client, from "1.41" on. Fields that it does not know are missing from what it reads and sends. */
   readonly apiVersion?: string
   readonly env?: Readonly<Record<string, string>>
+  /** Gives the command a terminal, on which a person types these lines, one for each question. */
+  readonly answers?: readonly string[]
   /**
    * A callback that runs before each request is sent, such as "POST /services/create". It may interrupt or kill the
    * command, or delay the request.

@@ -70,7 +70,8 @@ export class Command implements RunningCommand {
   }
 
   #createNodeProcess(args: readonly string[]): EventEmitter {
-    const { cwd, host, env } = this.options
+    const { cwd, host, env, answers } = this.options
+    const isTTY = answers !== undefined
     const outputTo = (chunks: Buffer[]): Writable =>
       new Writable({
         write(chunk: Buffer, _, done) {
@@ -89,9 +90,9 @@ export class Command implements RunningCommand {
       },
       // On Linux, the command would look for the containers of a local engine in /proc.
       ...{ platform: 'darwin', arch: 'x64', pid: 1000, version: process.version, versions: process.versions },
-      stdin: Readable.from([], { objectMode: false }),
+      stdin: Object.assign(Readable.from((answers ?? []).map((line) => Buffer.from(`${line}\n`)), { objectMode: isTTY }), { isTTY }),
       stdout: outputTo(this.#output.stdout),
-      stderr: outputTo(this.#output.stderr),
+      stderr: Object.assign(outputTo(this.#output.stderr), { isTTY }),
       cwd: () => cwd,
       getuid: () => 1000,
       getgid: () => 1000,
