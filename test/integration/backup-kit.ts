@@ -15,6 +15,12 @@ export async function succeeds(host: LabHost, args: readonly string[], input = '
   return r.stdout.trim()
 }
 
+/** Returns the key that `backup target add` has saved. */
+export function savedKey({ status, stderr }: Result): string {
+  assert.equal(status, 0, stderr)
+  return readFileSync(/Its key is in (.*?\.key)\./.exec(stderr)![1]!, 'utf8').trim()
+}
+
 /** Checks that a command fails with one line that matches, and returns it. */
 export async function fails(host: LabHost, args: readonly string[], message: RegExp, input = ''): Promise<string> {
   const r = await shoal(host, args, input)

@@ -6,7 +6,7 @@ import { netnsPath } from '../../src/lab/kernel.js'
 import { run } from '../support/run.js'
 import { requireProgram } from '../support/skip.js'
 import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
-import { backupProblems, daemonLogs, fails, inTask, succeeds } from './backup-kit.js'
+import { backupProblems, daemonLogs, fails, inTask, savedKey, shoal, succeeds } from './backup-kit.js'
 import { type Lab, type LabHost, lab, running, swarm, until, webImage } from './support.js'
 
 const IMAGE = 'local.invalid/app:1'
@@ -58,7 +58,7 @@ test('the target alone brings back a service with its images, and it serves only
     await succeeds(m1, ['build', '-q', '-t', IMAGE, '-'], `FROM ${base}\nRUN echo ${version} >/version`)
     await succeeds(m1, ['stack', 'deploy', '--detach=false', '--compose-file', join(dir, 'stack.yaml'), 'app'])
   }
-  const key = await succeeds(m1, ['backup', 'target', 'add', 'main', target])
+  const key = savedKey(await shoal(m1, ['backup', 'target', 'add', 'main', target]))
 
   await inTask(m1, 'app_web', 'echo wrong >/data/page')
   t.regex(await succeeds(m1, ['backup', 'run', 'app_data']), /swarm state: Saved backup .* with 2 images/)

@@ -15,7 +15,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { requireProgram } from '../support/skip.js'
-import { backupProblems, daemonLogs, fails, inTask, resticAlone, shoal, succeeds } from './backup-kit.js'
+import { backupProblems, daemonLogs, fails, inTask, resticAlone, savedKey, shoal, succeeds } from './backup-kit.js'
 import { call, type LabHost, lab, nodes, running, swarm, until, webImage } from './support.js'
 
 const dir = mkdtempSync('/var/tmp/backups-soak-')
@@ -267,7 +267,7 @@ try {
   await swarm(l)
   image = await webImage(l, m1)
   await succeeds(m1, ['node', 'update', '--label-add', 'data=1', 'w1'])
-  key = await succeeds(m2, ['backup', 'target', 'add', 'main', target])
+  key = savedKey(await shoal(m2, ['backup', 'target', 'add', 'main', target]))
   for (const [name, scenario] of Object.entries(SCENARIOS)) {
     if (words.length > 0 && !words.some((word) => name.startsWith(word))) continue
     console.log(name)

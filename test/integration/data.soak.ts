@@ -16,7 +16,7 @@ import {
 } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { netnsPath } from '../../src/lab/kernel.js'
-import { daemonLogs, fails, succeeds } from './backup-kit.js'
+import { daemonLogs, fails, savedKey, shoal as backupCommand, succeeds } from './backup-kit.js'
 import { fetchPackages } from './shop/shop.js'
 import { call, clock, type LabHost, lab, swarm, until } from './support.js'
 
@@ -198,9 +198,9 @@ try {
   await succeeds(m1, ['secret', 'create', 's3', '-'], CREDENTIALS)
   await succeeds(m1, ['secret', 'create', 'wrong', '-'], CREDENTIALS.replace(SECRET_KEY, 'a-wrong-secret-key'))
   const addS3 = (secret: string): string[] => ['backup', 'target', 'add', '--credentials', secret, 's3', locations.s3]
-  const keys = { disk: await succeeds(m1, ['backup', 'target', 'add', 'disk', locations.disk]), s3: '' }
+  const keys = { disk: savedKey(await backupCommand(m1, ['backup', 'target', 'add', 'disk', locations.disk])), s3: '' }
   console.log(`    ${await fails(m1, addS3('wrong'), /access to .* is denied/)}`)
-  keys.s3 = await succeeds(m1, addS3('s3'))
+  keys.s3 = savedKey(await backupCommand(m1, addS3('s3')))
   await fails(m1, ['secret', 'rm', 's3'], /in use by the backup target s3/)
   await startLoad()
 

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import test from 'ava'
 import { requireProgram } from '../support/skip.js'
 import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
-import { daemonLogs, fails, inTask, resticAlone, shoal, succeeds } from './backup-kit.js'
+import { daemonLogs, fails, inTask, resticAlone, savedKey, shoal, succeeds } from './backup-kit.js'
 import { type Lab, type LabHost, lab, running, swarm, until, webImage } from './support.js'
 
 let l: Lab
@@ -55,7 +55,8 @@ test('a backup is restored by restic alone, in place, and with the swarm on a ne
   const added = await shoal(m1, ['backup', 'target', 'add', 'main', target()])
   t.is(added.status, 0, added.stderr)
   t.regex(added.stderr, /^WARNING: \S+ is on a local file system of m1, so the backups would be lost with that host/m)
-  const key = added.stdout.trim()
+  const key = savedKey(added)
+  t.false(`${added.stdout}${added.stderr}`.includes(key))
   t.regex(
     await succeeds(m1, ['backup', 'run']),
     /app_data: Saved backup \w{8} to main \(.*paused for .*swarm state: Saved/s,

@@ -4,12 +4,22 @@ import { homedir, tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { type Cli, Exit } from '../command.js'
 import { shoalConfigDir } from '../config-file.js'
+import { isCiJob } from '../stdin.js'
 
 /** The files that mark the directory of a project. */
 const PROJECT_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml', 'Dockerfile']
 
 const create = (path: string, text: string): void => writeFileSync(path, text, { flag: 'wx', mode: 0o600, flush: true })
 const keyDirectory = (): string => join(shoalConfigDir(), 'backup-keys')
+
+/** @throws Exit in a CI job, whose configuration directory would be deleted with the only copy of the key */
+export function requireLastingKeyDirectory(): void {
+  if (isCiJob())
+    throw new Exit(
+      1,
+      "the target's key would be lost with this CI job, so the target was not added: save the key with --output FILE, and keep that file, or give a key with --key-file",
+    )
+}
 
 /** Checks the value of `--output`. @throws Exit if the file is in a project's directory, exists, or cannot be created */
 export function checkKeyFile(path: string): void {
@@ -38,8 +48,8 @@ function findProjectFile(directory: string): string | undefined {
 }
 
 /**
- * Saves a target's key in `output`, or else in the configuration directory, and says where. Without `output`, a script also
- * gets the key on standard output. It is printed too if it cannot be saved, since the managers do not show it again.
+ * Saves a target's key in `output`, or else in the configuration directory, and says where. The key is printed only
+ * if it cannot be saved, since the managers do not show it again.
  *
  * @throws Exit if `output` cannot be written
  */
@@ -52,7 +62,10 @@ export function saveKey(
     const path = output ?? unusedKeyPath(target)
     create(path, `${key}\n`)
     cli.err(`Target ${target} added. Its key is in ${path}. ${advice}\n`)
-    if (output === undefined && !isTerminal) cli.out(`${key}\n`)
+    if (output === undefined && !isTerminal)
+      cli.err(
+        'WARNING: the key is not printed, since a log would keep it: read that file, or choose one with --output\n',
+      )
   } catch (caught) {
     const { message } = caught as Error
     cli.out(`${key}\n`)

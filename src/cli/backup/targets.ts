@@ -1,6 +1,6 @@
 import { type Cli, type Command, Exit, forEach, type ListFlags, printList } from '../command.js'
 import { readSecretFile } from './input.js'
-import { checkKeyFile, saveKey } from './key-file.js'
+import { checkKeyFile, requireLastingKeyDirectory, saveKey } from './key-file.js'
 import { waitForTarget } from './waiting.js'
 
 interface TargetJson {
@@ -54,6 +54,7 @@ export function registerTargets(parent: Command, cli: Cli): void {
         if (f.output !== undefined && f.keyFile !== undefined)
           throw new Exit(1, '--output cannot be combined with --key-file: the target keeps that key')
         if (f.output !== undefined) checkKeyFile(f.output)
+        else if (f.keyFile === undefined) requireLastingKeyDirectory()
         const given = f.keyFile === undefined ? undefined : await readSecretFile(f.keyFile, '--key-file')
         const request = (await cli.api()).post<{ Key?: string; Warnings?: string[] }>(PATH, {
           body: {

@@ -58,7 +58,7 @@ export function resticError({ command, status, stderr, url, cacheDir }: ResticFa
   if (status === STATUS_INCOMPLETE && command === 'forget') return notRemoved(url, lines[0])
   if (status === STATUS_INCOMPLETE && command === 'backup') return filesUnreadable(lines[0])
   if (find(/wrong password or no key found/))
-    return forbidden('wrongKey', `the key does not open ${url}: use the key that "shoal backup target add" printed`)
+    return forbidden('wrongKey', `the key does not open ${url}: use the key that "shoal backup target add" saved`)
   const locked = find(/repository is already locked/)
   if (locked) {
     const owner = / by (PID \d+ on \S+)/.exec(locked)?.[1] ?? 'another process'

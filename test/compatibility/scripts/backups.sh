@@ -5,6 +5,8 @@ END
 note() { shoal exec ledger_db.1 cat /data/note; }
 
 status target-add 'shoal backup target add main $PWD/target >key'
+# From 0.10.0 on, the key is only saved.
+[ -s key ] || cp "${DOCKER_CONFIG:-$HOME/.docker}/shoal/backup-keys/main.key" key
 text target-ls 'shoal backup target ls --format "{{.Name}} {{.Location}}"'
 shoal stack deploy -q -c stack.yaml ledger
 shoal exec ledger_db.1 sh -c 'echo saved >/data/note'

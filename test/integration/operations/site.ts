@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto'
 import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { configFile } from '../../../src/lab/host-settings.js'
-import { succeeds } from '../backup-kit.js'
+import { savedKey, shoal as runShoal, succeeds } from '../backup-kit.js'
 import { enableClockJumps } from '../clock-jump.js'
 import { GatewayLab, selfSigned } from '../gateway-lab.js'
 import { startWebhook, type Teardowns, type Webhook } from '../monitoring.js'
@@ -86,7 +86,7 @@ export class Site {
       '--heartbeat',
       `${webhook.url}/heartbeat`,
     ])
-    this.key = await shoal(['backup', 'target', 'add', 'main', this.targetDir])
+    this.key = savedKey(await runShoal(lab.host('m1'), ['backup', 'target', 'add', 'main', this.targetDir]))
     const [token, { pem, serial }] = ['first', this.newCertificate()]
     await shoal(['secret', 'create', 'token', '-'], token)
     await shoal(['secret', 'create', 'tls', '-'], pem)
