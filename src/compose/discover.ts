@@ -29,10 +29,13 @@ export interface FoundProject extends Omit<ProjectOptions, 'warn'> {
   readonly namesEnvFiles: boolean
   /** Where the project's .env is, or would be. With COMPOSE_FILE, that is the working directory and the project's. */
   readonly dotEnvPaths: readonly string[]
+  /** Whether the shell's value of a variable only repeats that of the project's .env, as after direnv has exported the file. */
+  readonly repeatsDotEnv: (name: string) => boolean
 }
 
 const NAMES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml']
-const OVERRIDES = [
+/** The names of a project's override file, in the order in which Compose looks for them. */
+export const OVERRIDE_FILES = [
   'compose.override.yml',
   'compose.override.yaml',
   'docker-compose.override.yml',
@@ -80,17 +83,36 @@ export function findProject(disk: Files, r: ProjectRequest, warn: (text: string)
     if (directoryOf(files) !== directoryOf([])) readVariables(directoryOf(files))
   }
   const profiles = r.profiles.length > 0 ? r.profiles : (lookup('COMPOSE_PROFILES')?.split(',') ?? [])
+  const dotEnvPaths = [...new Set([...namedIn, directoryOf(files)])].map((directory) => posix.join(directory, '.env'))
+  let repeated: ReadonlySet<string> | undefined
   return {
     files,
     envFiles: [...fileVariables.keys()],
     fileVariables,
     namesEnvFiles: envFiles.length > 0,
-    dotEnvPaths: [...new Set([...namedIn, directoryOf(files)])].map((directory) => posix.join(directory, '.env')),
+    dotEnvPaths,
+    repeatsDotEnv(name) {
+      repeated ??= new Set(dotEnvPaths.flatMap((path) => repeatedVariables(disk, path, environment)))
+      return repeated.has(name)
+    },
     directory: directoryOf(files),
     name: r.name ?? lookup('COMPOSE_PROJECT_NAME') ?? null,
     lookup,
     profiles: chosenProfiles(profiles.map((p) => p.trim())),
     separator: r.isCompatible || isTrue(lookup('COMPOSE_COMPATIBILITY')) ? '_' : '-',
+  }
+}
+
+/** Returns the variables of a file that the shell has with the same value. A line such as TAG=${TAG:-latest} counts with its default. */
+function repeatedVariables(disk: Files, path: string, environment: ProjectRequest['environment']): string[] {
+  try {
+    const bytes = disk.read(path) ?? new Uint8Array()
+    const withShell = parseEnvFile(bytes, path, (name) => environment[name])
+    const own = parseEnvFile(bytes, path, (name) => (withShell.has(name) ? undefined : environment[name]))
+    return [...own].flatMap(([name, value]) => (environment[name] === value ? name : []))
+  } catch {
+    // A file that is invalid without the shell's values cannot have given the shell those.
+    return []
   }
 }
 
@@ -105,7 +127,7 @@ function defaultFiles(disk: Files, from: string, warn: (text: string) => void): 
     const [main, ...others] = existing(NAMES)
     if (main) {
       if (others.length > 0) warn(`there are several project files: ${main} is used, not ${others.join(', ')}`)
-      return [main, ...existing(OVERRIDES).slice(0, 1)]
+      return [main, ...existing(OVERRIDE_FILES).slice(0, 1)]
     }
     if (directory === posix.dirname(directory)) return []
   }

@@ -22,7 +22,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
 /**
  * Reads KEY=VALUE lines as docker does: with comments, `export`, quotes that may span lines, and variables except in
  * single quotes. A KEY without a value gets the one from `lookup`, or is left out. `warn` is called for values with
- * a variable that is not set. `fallback` has the variables that neither `lookup` nor the file defines.
+ * a variable that is not set, unless `refusesUnset` makes that an error for the KEY. `fallback` has the variables that neither `lookup` nor the file defines.
  *
  * @throws invalid `composeFile` with the line of the mistake
  */
@@ -32,6 +32,7 @@ export function parseEnvFile(
   lookup: Lookup,
   warn: (text: string) => void = () => {},
   fallback: Lookup = () => undefined,
+  refusesUnset: (key: string) => boolean = () => false,
 ): Map<string, string> {
   const out = new Map<string, string>()
   const find = limitExpansion()(
@@ -49,6 +50,10 @@ export function parseEnvFile(
         hasUnset = true
       })
       // The variable's name is not shown, since it is often a part of a password.
+      if (hasUnset && refusesUnset(name))
+        fail(
+          `a variable in the value of ${name} is not set, so a part of that value would be lost: set it, or put the value in single quotes to keep a literal $`,
+        )
       if (hasUnset)
         warn(
           `${file}:${line}: a variable in the value of ${name} is not set, and defaults to a blank string: set it, or put the value in single quotes to keep a literal $`,
@@ -128,11 +133,12 @@ export function parseRawEnvFile(bytes: Uint8Array, file: string, lookup: Lookup)
 export const envFileText = (variables: ReadonlyMap<string, string>): string =>
   [...variables].map(([name, value]) => `${name}=${quoted(value)}\n`).join('')
 
+/** Shells, Node.js and Compose agree on the text between single quotes, and on line ends between any quotes. */
 function quoted(value: string): string {
   if (/^[\w@%+=:,./-]*$/.test(value)) return value
-  if (!/['\\\r\n]/.test(value)) return `'${value}'`
-  const escaped = value.replaceAll(/["$\\]/g, '\\$&')
-  return `"${escaped.replaceAll('\n', '\\n').replaceAll('\r', '\\r')}"`
+  // A backslash at the end would escape the closing quote.
+  if (!/['\r]/.test(value) && closingQuote(`'${value}'`, 0) > 0) return `'${value}'`
+  return `"${value.replaceAll(/["$\\]/g, '\\$&').replaceAll('\r', '\\r')}"`
 }
 
 function closingQuote(text: string, open: number): number {

@@ -16,7 +16,10 @@ export interface StoredEnv {
 /** The key of the secret that replaces a mount of .env. */
 const SECRET_KEY = 'shoal-env'
 
-/** Replaces the variables of .env, except for those that configure Compose. The shell and `--env-file` take precedence. */
+/**
+ * Replaces the variables of .env, except for those that configure Compose. `--env-file` takes precedence, and so does the shell,
+ * unless it only repeats the local .env.
+ */
 export function withStoredVariables(
   found: FoundProject,
   stored: StoredEnv,
@@ -24,8 +27,9 @@ export function withStoredVariables(
 ): FoundProject {
   const others = found.namesEnvFiles ? [...found.fileVariables].filter(([path]) => !stored.isEnvFile(path)) : []
   const named = new Map(others.flatMap(([, variables]) => [...variables]))
+  const inShell = (name: string): string | undefined => (found.repeatsDotEnv(name) ? undefined : environment[name])
   const lookup = (name: string): string | undefined =>
-    isComposeVariable(name) ? found.lookup(name) : (environment[name] ?? named.get(name) ?? stored.variables.get(name))
+    isComposeVariable(name) ? found.lookup(name) : (inShell(name) ?? named.get(name) ?? stored.variables.get(name))
   return { ...found, lookup, envFiles: [found.dotEnvPaths[0]!, ...others.map(([path]) => path)] }
 }
 
@@ -54,7 +58,8 @@ export function withStoredMounts(project: Project, { variables, isEnvFile }: Sto
       secrets: [...(service.secrets ?? []), ...mounts.map(({ target }) => ({ source: SECRET_KEY, target }))],
     }
   }
-  const [services, disabled] = [mapValues(project.services, withSecret), mapValues(project.disabled, withSecret)]
+  const services = mapValues(project.services, withSecret)
+  const disabled = mapValues(project.disabled, withSecret)
   return { ...project, services, disabled, secrets, configs: withContent(project.configs) }
 }
 

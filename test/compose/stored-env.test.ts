@@ -1,5 +1,7 @@
 // A project that is read with stored variables in place of its .env.
+import { parseEnv } from 'node:util'
 import test from 'ava'
+import { intBetween, seededRng } from '../../src/common/rng.js'
 import {
   envFileText,
   findProject,
@@ -45,6 +47,17 @@ test('each value is written so that it is read again', (t) => {
     parseEnvFile(Buffer.from(envFileText(variables)), '.env', () => 'from the shell'),
     variables,
   )
+})
+
+test('seeded values are read again, and Node.js reads those without an apostrophe too', (t) => {
+  const rng = seededRng(1)
+  const characters = [...'a \'"\\$#\n\r{n']
+  for (let i = 0; i < 2000; i++) {
+    const value = Array.from({ length: intBetween(rng, 0, 6) }, () => characters[intBetween(rng, 0, 10)]).join('')
+    const text = envFileText(new Map([['A', value]]))
+    t.is(parseEnvFile(Buffer.from(text), '.env', () => 'x').get('A'), value, text)
+    if (!/['\r]|\\$/.test(value)) t.is(parseEnv(text).A, value, text)
+  }
 })
 
 test('each spelling of env_file: .env gets the stored values, with or without a local file', (t) => {

@@ -35,7 +35,7 @@ export function registerEnv(parent: Command, cli: Cli): void {
   const open = (flags: Flags): Promise<Target> => openProject(cli, { ...(parent.opts() as Flags), ...flags })
   verb('import', 'Store the variables of .env files, or of standard input for "-"')
     .argument('[file...]')
-    .option('--force', "replace stored values with those of the project's local .env")
+    .option('--force', 'replace deployed values in a first import, or stored ones with those of the local .env')
     .action(async (files: string[], flags: Flags & { force?: boolean }) =>
       importFiles(await open(flags), files, flags.force),
     )
@@ -114,7 +114,7 @@ async function importFiles(target: Target, files: readonly string[], isForced = 
       1,
       `the local ${ENV_FILE} would replace the stored values of ${variableList(replaced)} in stack ${stack}. To change single variables, use "shoal env set". If the file has the values for this stack, add --force`,
     )
-  await update(target, { Set: entriesOf(variables).filter(isStorable), IsImport: true })
+  await update(target, { Set: entriesOf(variables).filter(isStorable), IsImport: true }, isForced)
   const skipped = [...variables.keys()].filter(isComposeVariable)
   if (skipped.length > 0)
     warn(
@@ -123,9 +123,12 @@ async function importFiles(target: Target, files: readonly string[], isForced = 
 }
 
 /** Sends a change, and says what it has done. */
-async function update({ context, stack }: Target, body: EnvUpdateJson): Promise<void> {
+async function update({ context, stack }: Target, body: EnvUpdateJson, force = false): Promise<void> {
   const { cli } = context
-  const { Changed, Initial } = await (await cli.api()).post<EnvUpdateResultJson>(envPath(stack), { body })
+  const { Changed, Initial } = await (await cli.api()).post<EnvUpdateResultJson>(envPath(stack), {
+    body,
+    ...(force && { query: { force } }),
+  })
   if (Initial.length > 0) cli.out(`Imported ${variableList(Initial)} from the local ${ENV_FILE}\n`)
   cli.out(
     Changed.length > 0

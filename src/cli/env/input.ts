@@ -35,7 +35,7 @@ async function readValue(cli: Cli, name: string): Promise<string> {
   return value
 }
 
-/** Reads files as Compose reads a .env. They may refer to the shell's variables, their own, and `stored`. @throws Exit */
+/** Reads files as Compose reads a .env. They may refer to the shell's variables, their own, and `stored`, but to no unset one. @throws Exit */
 export function readEnvFiles(
   paths: readonly string[],
   stored: ReadonlyMap<string, string>,
@@ -51,7 +51,7 @@ export function readEnvFiles(
   for (const path of paths) {
     const bytes = disk.read(path)
     if (!bytes) throw new Exit(1, `no such file: ${path}`)
-    const read = parseEnvFile(bytes, path === '-' ? 'stdin' : path, lookup, warn, fallback)
+    const read = parseEnvFile(bytes, path === '-' ? 'stdin' : path, lookup, warn, fallback, () => true)
     if (read.size === 0) throw new Exit(1, `${path === '-' ? 'standard input' : path} has no variables`)
     for (const [name, value] of read) variables.set(name, value)
   }

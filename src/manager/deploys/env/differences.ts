@@ -1,6 +1,6 @@
 // Compares a stack's stored variables with those of a deploy. Only names leave this file. Pure.
 import { DeployedEnv, type EnvEntry, type ProjectManifest, type ServiceSpec, type StackEnv } from '#proto'
-import { variableDigest } from '../../../common/rules/variable-digest.js'
+import { isVariableDigest, variableDigest } from '../../../common/rules/variable-digest.js'
 import type { ReadView } from '../../store/index.js'
 import { projectRecord } from '../projects/record.js'
 import { servicesOf } from '../stacks/steps.js'
@@ -64,8 +64,26 @@ export function unconfirmedNames(view: ReadView, entries: readonly EnvEntry[], d
   return entries.flatMap((entry) => (isConfirmed(entry) ? [] : entry.name))
 }
 
+/** Returns the variables that a deploy without stored variables has used with another value, or is not seen to have used with this one. */
+export function undeployedNames(view: ReadView, entries: readonly EnvEntry[], deployed: Deployed): string[] {
+  const { variables = [], checkout } = deployed.manifest ?? {}
+  const interpolated = new Map(variables.map(({ name, valueDigest }) => [name, valueDigest]))
+  const inEnvFile = new Map(checkout?.envFileDigests.map(({ name, digest }) => [name, digest]))
+  const passed = environmentNames(deployed)
+  const unconfirmed = new Set(deployed.services.length > 0 ? unconfirmedNames(view, entries, deployed) : [])
+  const differs = (entry: EnvEntry): boolean => {
+    const { name } = entry
+    if (!interpolated.has(name) && !passed.has(name)) return false
+    const digest = interpolated.get(name)
+    if (isVariableDigest(digest)) return digest !== digestOf(entry)
+    // A service's own `environment` may replace a value of its `env_file`.
+    return unconfirmed.has(name) && inEnvFile.get(name) !== digestOf(entry)
+  }
+  return entries.filter(differs).map(({ name }) => name)
+}
+
 /** Returns the names in the environments of the services. */
-export const environmentNames = ({ services }: Deployed): Set<string> =>
+const environmentNames = ({ services }: Deployed): Set<string> =>
   new Set(services.flatMap(environmentOf).map((entry) => entry.split('=', 1)[0]!))
 
 const environmentOf = ({ task }: ServiceSpec): readonly string[] => task?.container?.env ?? []

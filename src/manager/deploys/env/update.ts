@@ -17,7 +17,7 @@ import type { ReadView, Transaction } from '../../store/index.js'
 import { copyOf } from '../projects/copy-record.js'
 import { projectRecord } from '../projects/record.js'
 import { servicesOf } from '../stacks/steps.js'
-import { environmentNames, unconfirmedNames } from './differences.js'
+import { undeployedNames } from './differences.js'
 
 /** Checks the names and sizes of the variables, and the caller's role. @throws invalid; forbidden */
 function checkUpdate(request: UpdateEnvRequest): void {
@@ -95,10 +95,10 @@ function checkSize(stack: string, entries: readonly EnvEntry[]): void {
 
 /**
  * The first variables replace the .env of a deployed project. Checks that they lack nothing that the last deploy had from
- * there, and that those which the user has not named have the deployed values. @throws conflict
+ * there, and that those from a file have the deployed values. @throws conflict
  */
 function checkFirstUpdate(view: ReadView, request: UpdateEnvRequest, initial: readonly EnvEntry[]): void {
-  const { stack, entries, initialEntries, isImport } = request
+  const { stack, entries, initialEntries, isImport, isForced } = request
   const manifest = projectRecord(view, stack)?.manifest
   if (!manifest) return
   const given = new Set(namesOf([...entries, ...initialEntries]))
@@ -115,12 +115,16 @@ function checkFirstUpdate(view: ReadView, request: UpdateEnvRequest, initial: re
       `its last deploy had ${variableList(lacking)} from ${files}, which would be lost`,
       isImport ? 'add them to the file. You can unset them afterwards' : importFirst,
     )
-  if (isImport) return
-  if (initialEntries.length === 0 && manifest.otherFiles.includes(ENV_FILE))
+  if (!isImport && initialEntries.length === 0 && manifest.otherFiles.includes(ENV_FILE))
     throw refuse(`its services have the variables of ${ENV_FILE}, which would be lost`, importFirst)
   const deployed = { manifest, services: servicesOf(view, stack).map(({ spec }) => spec!) }
-  const used = environmentNames(deployed).union(new Set(fromFile))
-  const other = unconfirmedNames(view, initial, deployed).filter((name) => used.has(name))
-  if (other.length > 0 && deployed.services.length > 0)
-    throw refuse(`the local ${ENV_FILE} may not have the deployed values of ${variableList(other)}`, importFirst)
+  const names = undeployedNames(view, isImport ? entries : initial, deployed)
+  if (names.length === 0 || (isImport && isForced)) return
+  const other = variableList(names)
+  throw isImport
+    ? refuse(
+        `the import does not have the deployed values of ${other}`,
+        'import the file that has those, or add --force to replace them with the next deploy',
+      )
+    : refuse(`the local ${ENV_FILE} may not have the deployed values of ${other}`, importFirst)
 }
