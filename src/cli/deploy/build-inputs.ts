@@ -6,10 +6,11 @@ import { join, resolve } from 'node:path'
 import type { FileStat } from '#proto/buildkit'
 import { kindOf } from '../../buildkit/wire/file-mode.js'
 import { readFileText } from '../../common/file-text.js'
-import { isIgnored, readIgnoreFile } from '../../common/path-patterns.js'
+import { ignoreMatcher, isIgnored, readIgnoreFile } from '../../common/path-patterns.js'
 import { contextService, imageOf, type Project } from '../../compose/index.js'
+import { excludePatterns } from '../build/exclude-patterns.js'
 import { walkDirectory } from '../build/send-directory.js'
-import { imagesOfDockerfile } from '../compose/dockerfile-images.js'
+import { contextSourcesOf, imagesOfDockerfile } from '../compose/dockerfile-images.js'
 import { SHOAL_FILE_PATTERNS } from './load.js'
 import type { SourceRoot } from './source-migrations.js'
 
@@ -17,17 +18,18 @@ import type { SourceRoot } from './source-migrations.js'
 const CONTEXT_BYTES_MAX = 2 * 1024 ** 3
 const CONTEXT_ENTRIES_MAX = 500_000
 
-type Build = NonNullable<Project['services'][string]['build']>
+export type Build = NonNullable<Project['services'][string]['build']>
 
 /** Returns the digest of the image that a build would use for this name. `pulls`: whether it ignores local images. */
 export type ResolveBase = (name: string, pulls: boolean) => Promise<string>
 
-/** Returns the digest of the inputs of a service's build; "" if only the builder can tell whether they have changed. */
+/** Returns the digest of the inputs of a service's build; "" if only the builder can tell whether they have changed. `omitted` are the absolute paths of the files that the build does not get. */
 export async function buildInputsDigest(
   p: Project,
   service: string,
   resolveBase: ResolveBase,
   onBackupKey?: (path: string) => void,
+  omitted: readonly string[] = [],
 ): Promise<string> {
   const { build, platform = p.platform } = p.services[service]!
   const { context = '', dockerfile = 'Dockerfile', additional_contexts: named = {}, ...options } = build!
@@ -42,12 +44,12 @@ export async function buildInputsDigest(
     const bases = imagesOfDockerfile(text, args)
     if (!bases) return ''
     addValue(hash, text)
-    addDirectory(hash, context, ownPatternsOf(build!), onBackupKey)
+    addDirectory(hash, context, ownPatternsOf(build!), { onBackupKey, omitted })
     const images = bases.filter((name) => !Object.hasOwn(named, name))
     for (const [name, source] of Object.entries(named).sort()) {
       addValue(hash, name)
       const base = contextService(source)
-      if (source.startsWith('/')) addDirectory(hash, source, null, onBackupKey)
+      if (source.startsWith('/')) addDirectory(hash, source, null, { onBackupKey, omitted })
       else if (base !== null) images.push(imageOf(p, base))
       else if (source.startsWith('docker-image://')) images.push(source.slice('docker-image://'.length))
       else return ''
@@ -95,14 +97,34 @@ export const localContexts = (build: Build): SourceRoot[] => [
   ),
 ]
 
+/**
+ * Returns a test for the relative paths of a build's context `root` that its Dockerfile may copy, or below which it may copy
+ * something. All may be copied of an additional context, and if the Dockerfile cannot be read.
+ */
+export function copiedPaths(build: Build, root: string): (name: string) => boolean {
+  const { context = '', dockerfile = 'Dockerfile', dockerfile_inline } = build
+  try {
+    const sources =
+      root === context ? contextSourcesOf(dockerfile_inline ?? readFileText(resolve(context, dockerfile))) : ['.']
+    const patterns = sources.map((source) => resolve('/', source).slice(1) || '**')
+    const isCopied = ignoreMatcher(patterns)
+    return (name) => name === '' || isCopied(name) || patterns.some((pattern) => pattern.startsWith(`${name}/`))
+  } catch {
+    return () => true
+  }
+}
+
 /** Adds the names, modes, link targets and contents of what a build can copy. @throws if not all of that can be read */
 function addDirectory(
   hash: Hash,
   root: string,
   ownPatterns: readonly string[] | null,
-  onBackupKey?: (path: string) => void,
+  {
+    onBackupKey,
+    omitted,
+  }: { readonly onBackupKey: ((path: string) => void) | undefined; readonly omitted: readonly string[] },
 ): void {
-  const { exclude } = contextRoot(root, ownPatterns)
+  const exclude = [...contextRoot(root, ownPatterns).exclude, ...excludePatterns(root, omitted)]
   const files = walkDirectory(root, { include: [], exclude, follow: [] }, onBackupKey)
   const total = { entries: 0, bytes: 0 }
   for (const { path, mode, link } of files.entries as Iterable<FileStat>) {

@@ -1,7 +1,7 @@
 // Describes a checkout for the leader's plan (docs/internals/projects.md, "The plan").
 
 import { resolve } from 'node:path'
-import type { CheckoutJson } from '../../common/api/project-plan.js'
+import type { CheckoutJson, CheckoutSource } from '../../common/api/project-plan.js'
 import { SHOAL_FILE } from '../../common/rules/project-labels.js'
 import { addManagerCommand } from '../add-manager-command.js'
 import { socketOf } from '../dial.js'
@@ -32,9 +32,12 @@ export async function checkoutOf(
   const volumeName = (given: string): string =>
     Object.values(project.volumes).find(({ name }) => name === given)?.name ??
     project.volumes[findSource(project, sources, '--take-over', given).volumeKey]!.name!
+  const described = describeMounts(mounts, declaredNames(definition.project))
   return {
     ...definition.checkout,
-    ...describeMounts(mounts, declaredNames(definition.project)),
+    ...described,
+    // A manager of 0.9.0 refuses the field.
+    Sources: definition.record?.Checkout ? described.Sources : described.Sources.map(withoutTrackedList),
     ...(await describeDeletions(deploy, definition, mounts)),
     Directory: project.directory,
     NodeID: '',
@@ -48,3 +51,5 @@ export async function checkoutOf(
     AcceptedRemovals: [],
   }
 }
+
+const withoutTrackedList = ({ ListsTrackedFiles: _, ...source }: CheckoutSource): CheckoutSource => source

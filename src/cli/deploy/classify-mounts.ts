@@ -11,7 +11,7 @@ import { type Mount, type Project, type Service, scaleOf, type Volume } from '..
 import { mapServices } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import { stableName } from '../compose/stable-name.js'
-import type { DataSource } from './contract.js'
+import type { DataSource, OmittedFiles } from './contract.js'
 import { isLocalSource, LocalPaths, type PathFacts, type PathVolume } from './local-paths.js'
 import { importedPaths } from './path-settings.js'
 
@@ -25,7 +25,7 @@ export interface MountFacts extends PathFacts {
 }
 
 /** A local path that no service writes to. */
-export interface FilesSource {
+export interface FilesSource extends OmittedFiles {
   readonly path: string
   readonly displayPath: string
   readonly fileName: string | null

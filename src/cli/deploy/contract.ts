@@ -1,7 +1,9 @@
 // The interfaces between the parts of `shoal deploy`, which translates a Compose project into an ordinary stack.
+import type { MountPoint } from '../../common/directory-tree.js'
 import type { Api } from '../api.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
+import type { TrackedPath } from './git.js'
 
 /** The flags for a sealed copy. */
 export interface CopyFlags {
@@ -11,6 +13,12 @@ export interface CopyFlags {
   readonly open?: boolean | undefined
   /** The domains of the copy, each in the form SERVICE=ROUTES. */
   readonly domain?: readonly string[] | undefined
+}
+
+/** Compose files, relative to the project's directory, and profiles. */
+export interface LocalSettings {
+  readonly files: readonly string[]
+  readonly profiles: readonly string[]
 }
 
 /** The flags of `shoal deploy` that `stack deploy` lacks. */
@@ -27,7 +35,9 @@ export interface DataFlags extends CopyFlags {
   readonly takeOver?: readonly string[]
   /** Files and paths of the last deploy that this one does without. */
   readonly allowMissing?: readonly string[]
-  /** Whether the checkout may lack a commit that another has deployed. */
+  /** The local settings that a person has declined for a first deploy. No flag sets this. */
+  readonly declined?: LocalSettings
+  /** Whether the checkout may lack a commit that another has deployed, or be of another project. */
   readonly allowStale?: boolean
   /** Whether removals are accepted without a confirmation. */
   readonly yes?: boolean
@@ -50,8 +60,18 @@ export interface DeployContext {
   readonly signal: AbortSignal
 }
 
+/** The files that a deploy does not send of a mounted directory, and what git says about the others. */
+export interface OmittedFiles {
+  /** Relative paths: the LFS pointers, an override file that is left out, and with stored variables the .env* files that git ignores. */
+  readonly omitted?: ReadonlySet<string>
+  /** All .env* files that git ignores, whether they are sent or not. */
+  readonly envFiles?: readonly string[]
+  /** Null outside a repository. */
+  readonly tracked?: readonly TrackedPath[] | null
+}
+
 /** A local file or directory that a service mounts writable, and the volume that it becomes. */
-export interface DataSource {
+export interface DataSource extends OmittedFiles {
   /** The absolute path on the client's machine. It need not exist. */
   readonly path: string
   /** The path for messages, such as `./data/db`. */
@@ -64,4 +84,6 @@ export interface DataSource {
   readonly subdirectories?: readonly string[]
   /** Files below the source on which others are mounted, relative to it. A missing one is created empty. */
   readonly placeholderFiles?: readonly string[]
+  /** Those of them that count as empty, whatever the local files have. */
+  readonly mountPoints?: readonly MountPoint[]
 }

@@ -6,6 +6,7 @@ import { pack } from 'tar-stream'
 import type { PartPlan, PathPlan } from '../../common/api/project-plan.js'
 import type { Tree } from '../../common/directory-tree.js'
 import { isDesktopFile, isFinderSettings } from '../../common/rules/desktop-files.js'
+import { LISTED_FILES_MAX } from '../../common/rules/source-files.js'
 import type { VersionInfo, VersionParts } from '../../common/rules/volume-source.js'
 import { humanSize } from '../../common/size.js'
 import { Exit } from '../command.js'
@@ -14,10 +15,13 @@ import type { LocalData, ScannedSource } from './data-source.js'
 import { sourcePath, waitForVolume } from './data-volumes.js'
 import { type LocalSource, scanSource } from './local-source.js'
 import { versionPermissions } from './sent-form.js'
+import { trackedFilesOf } from './source-parts.js'
 import { ownerOf, type PathOwner } from './tree-archive.js'
 
 /** How often the progress is shown: in place on a terminal, and elsewhere as a new line. */
 const PROGRESS_INTERVAL_MS = { live: 200, plain: 5000, quiet: 5000 } as const
+
+const NAMES_BYTES_MAX = 900_000
 
 /** Sends a local path. The volume is unchanged unless all of it has arrived. */
 export async function uploadSource(deploy: DeployContext, given: ScannedSource, plan: PathPlan): Promise<void> {
@@ -48,7 +52,7 @@ export async function uploadSource(deploy: DeployContext, given: ScannedSource, 
     } finally {
       stream.destroy()
     }
-    const body: VersionInfo & VersionParts = {
+    const body: VersionInfo & VersionParts & { readonly TrackedFiles: readonly string[] } = {
       Origin: scanned.local?.origin ?? '',
       LocalFingerprint: scanned.local?.fingerprint ?? '',
       Permissions: scanned.local ? versionPermissions(scanned.local) : '',
@@ -59,9 +63,17 @@ export async function uploadSource(deploy: DeployContext, given: ScannedSource, 
       Parts: named('send', 'empty_file', 'empty_directory'),
       RemovedParts: named('remove'),
       TrackedParts: (plan.Parts ?? []).flatMap(({ Name, IsTracked }) => (IsTracked ? Name : [])),
+      // The node lists these if it cannot list all files.
+      TrackedFiles: action === 'parts' ? [] : listedFiles(source),
     }
     await deploy.api.post(`${path}/commit`, { body })
   })
+}
+
+/** Returns the files that git tracks, unless their names would make the request too large. */
+function listedFiles(source: DataSource): string[] {
+  const names = trackedFilesOf(source)
+  return names.length <= LISTED_FILES_MAX && Buffer.byteLength(JSON.stringify(names)) <= NAMES_BYTES_MAX ? names : []
 }
 
 /**

@@ -13,7 +13,7 @@ import { type CheckoutOrigin, checkoutOrigin } from './checkout-origin.js'
 import type { DataSource, DeployContext } from './contract.js'
 import { newVersionId, sourceStatus } from './data-volumes.js'
 import { NOT_TRACKED, type TrackedDirectory } from './git.js'
-import { type LocalSource, resolveSource, scanSource, trackedSource, Unreadable } from './local-source.js'
+import { exclusionsOf, type LocalSource, resolveSource, scanSource, trackedSource, Unreadable } from './local-source.js'
 import { comparedPermissions, sentForm } from './sent-form.js'
 import { describeParts, type PartRequests } from './source-parts.js'
 
@@ -92,7 +92,12 @@ export async function describeSource(
     source.path === '' || !(scanned || hasRequests)
       ? { Parts: [], Followed: [], HasFileList: false, hasAllTextFiles: true }
       : await describeParts(deploy, project, {
-          ...{ source, ...requests, sent: contents?.Sent, isData, isFullyTracked: git.isFullyTracked },
+          ...requests,
+          source,
+          sent: contents?.Sent,
+          isData,
+          isFullyTracked: git.isFullyTracked,
+          isSender: [local?.origin, local?.formerOrigin].includes(version?.Origin),
           kept: isData ? requests.kept : [],
           mayHaveOtherChanges:
             !replaces && contents?.State !== 'empty' && local?.fingerprint !== version?.LocalFingerprint,
@@ -136,7 +141,7 @@ export async function scanLocal(
     { projectDirectory: project.directory, signal: deploy.signal, withDesktopFiles },
   )
   for (const file of scanned.backupKeyFiles) reportBackupKeyFile(file, 'directory', deploy.context.warn)
-  const excludes = withDesktopFiles ? undefined : isDesktopFile
+  const excludes = exclusionsOf(source, withDesktopFiles)
   return {
     ...scanned,
     // Missing mount points are left out, since a new mount is no local change.
@@ -146,7 +151,8 @@ export async function scanLocal(
         ?.fingerprint ?? 'changing',
     ...checkoutOrigin(project.directory),
     ...(scanned.hasDesktopFiles && { whole: await scanLocal(deploy, project, source, true) }),
-    has: (name) => (source.fileName === null ? exists(join(path, name)) : name === source.fileName),
+    has: (name) =>
+      source.fileName === null ? exists(join(path, name)) && !source.omitted?.has(name) : name === source.fileName,
   }
 }
 

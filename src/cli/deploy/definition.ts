@@ -24,11 +24,10 @@ import { storedEnvLines } from './stored-env.js'
 import { withTestService } from './test-service.js'
 
 /** A project, and what the leader compares with its last deploy. */
-export interface Definition {
+export interface Definition extends StoredState {
   /** The settings of a sealed copy, and the lines that tell the user what the copy leaves out of `project`. */
   readonly copy?: { readonly settings: CopySettings; readonly lines: readonly string[] }
   readonly project: Project
-  readonly record: ProjectRecordJson | null
   /** The variables of the last deploy's shell that are unset now, with the services that use them without a default. */
   readonly lostVariables: ReadonlyMap<string, readonly string[]>
   /** The lines that tell the user of the stored variables. Empty if the project has none. */
@@ -137,12 +136,12 @@ function loadFiles(
   const used = files.usedVariables
   if (env.Version > 0)
     checkSentEnvFile(context, env, services.length > 0 ? selectServices(files.project, services) : files.project)
-  // An older manager refuses the field, and has no stored variables.
   const checkout = { ...files.checkout, ...(env.Version > 0 && { EnvVersion: env.Version }) }
   return {
     project: files.project,
     manifest,
     checkout,
+    env,
     record,
     lostVariables,
     envLines: storedEnvLines(context, env, used),
@@ -157,7 +156,9 @@ function read(
   services: readonly string[],
   assumed?: string,
 ): Pick<Definition, 'project' | 'manifest' | 'checkout'> & { readonly usedVariables: readonly string[] } {
-  const { files: given, envFiles, directory, lookup } = context.projectFiles()
+  const { files: given, envFiles, directory, lookup, repeatsDotEnv } = context.projectFiles()
+  const isFromShell = (name: string): boolean =>
+    process.env[name] !== undefined && !(context.hasStoredVariables && repeatsDotEnv(name))
   const files = shoalFile && given.length > 0 ? [...given.filter((f) => f !== shoalFile.path), shoalFile.path] : given
   const contents = new Map<string, Uint8Array | null>()
   const variables = new Map<string, string | undefined>()
@@ -193,9 +194,7 @@ function read(
       EnvFiles: envFiles.map(shown),
       OtherFiles: others.filter((path) => contents.get(path)).map(shown),
       // An empty variable has no value that a later deploy could lose.
-      Variables: names
-        .filter((name) => variables.get(name))
-        .map((Name) => ({ Name, IsFromFile: process.env[Name] === undefined })),
+      Variables: names.filter((name) => variables.get(name)).map((Name) => ({ Name, IsFromFile: !isFromShell(Name) })),
       ShoalFile: shoalFile ? shown(shoalFile.path) : '',
       ShoalFileText: shoalFile && storableText(contents.get(shoalFile.path), shoalFile.path),
     },

@@ -1,23 +1,21 @@
 // Tells the leader whether the files that a checkout lacks were deleted (docs/reference/project-record.md, "Missing files").
-import type { CapabilitiesJson } from '../../common/api/deployment.js'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
-import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import { isPlaceholder, type ProjectFilesJson } from '../../common/rules/project-files.js'
 import { hasOtherBytes, listFiles, parentsOf } from '../../common/rules/source-files.js'
 import { isBackupKeyFile } from '../backup-key-files.js'
 import { stackPath } from '../stack/history.js'
 import { checkoutOrigin } from './checkout-origin.js'
 import { FILES_ROOT } from './classify-mounts.js'
-import type { DeployContext } from './contract.js'
+import type { DataSource, DeployContext } from './contract.js'
 import type { ScannedSource } from './data-source.js'
 import type { Definition } from './definition.js'
 import type { TrackedDirectory } from './git.js'
-import { resolveSource, trackedSource } from './local-source.js'
+import { exclusionsOf, resolveSource, trackedSource } from './local-source.js'
 import type { ScannedMounts } from './mounts.js'
 import type { ScannedFiles } from './project-files.js'
 import { isBelow } from './source-parts.js'
 
-/** A mounted directory, compared with what was sent of it. */
+/** A mounted path, compared with what was sent of it. */
 interface ComparedDirectory extends TrackedDirectory {
   readonly path: string
   /** Whether git has not checked out a file that was sent. */
@@ -37,36 +35,31 @@ export async function describeDeletions(
   definition: Definition,
   { files, sources }: ScannedMounts,
 ): Promise<Deletions> {
-  const { name, directory } = definition.project
+  const { directory } = definition.project
   const all = sources.map(compareWritable)
-  for (const scanned of files)
-    if (scanned.source.fileName === null) all.push(await compareReadOnly(deploy, definition, scanned))
+  for (const scanned of files) all.push(await compareReadOnly(deploy, definition, scanned))
   const paths = (has: (compared: ComparedDirectory) => boolean): string[] => all.filter(has).map(({ path }) => path)
-  const CompletePaths = paths(({ isFullyTracked, notCheckedOut }) => isFullyTracked && notCheckedOut.length === 0)
-  const IncompletePaths = paths(({ isIncomplete }) => isIncomplete)
-  const isAccepted =
-    CompletePaths.length + IncompletePaths.length > 0 &&
-    (await deploy.api.get<CapabilitiesJson>(`${stackPath(name)}/capabilities`)).CompletePaths
   return {
     Origin: checkoutOrigin(directory).origin,
     FullyTrackedPaths: paths(({ isFullyTracked }) => isFullyTracked),
     ChangedPaths: all.flatMap(({ changedPaths }) => changedPaths),
-    ...(isAccepted && { CompletePaths, IncompletePaths }),
+    CompletePaths: paths(({ isFullyTracked, notCheckedOut }) => isFullyTracked && notCheckedOut.length === 0),
+    IncompletePaths: paths(({ isIncomplete }) => isIncomplete),
   }
 }
 
-function compareWritable({ json, git }: ScannedSource): ComparedDirectory {
+function compareWritable({ source, json, git }: ScannedSource): ComparedDirectory {
   const { Path, Parts, Followed, MissingFile, HasFileList, Exists } = json
   const changed = Parts.filter(
     ({ Name, Reason, Digest, SentDigest }) => Reason !== 'replace' && isChange(Name, Digest, SentDigest),
   )
   const missing = Parts.flatMap(({ Name, IsRemoved }) => (IsRemoved ? Name : []))
   // Without the list of the sent files, any of them may be among those that git has not checked out.
-  const isUnknown = !HasFileList && (MissingFile !== '' || !Exists)
+  const isUnknown = !HasFileList && (MissingFile !== '' || !Exists || hasPointers(source))
   return {
     ...git,
     path: Path,
-    isIncomplete: isUnknown ? git.notCheckedOut.length > 0 : lacksAny(git, missing),
+    isIncomplete: isUnknown || source.fileName ? git.notCheckedOut.length > 0 : lacksAny(git, missing),
     changedPaths: [{ Name: '', Path }, ...Followed]
       .filter(({ Name }) => changed.some((part) => isBelow(part.Name, Name)))
       .map((followed) => followed.Path),
@@ -81,6 +74,7 @@ async function compareReadOnly(
 ): Promise<ComparedDirectory> {
   const git = trackedSource(source, project.directory)
   const uncompared = { ...git, path: json.Path, isIncomplete: false, changedPaths: [] }
+  if (source.fileName) return { ...uncompared, isIncomplete: git.notCheckedOut.length > 0 }
   const { Version, SizeBytes = 0 } = record?.Manifest.Paths.find(({ Source }) => Source === json.Repository) ?? {}
   const hasShrunk = json.FileCount > 0 && 2 * json.SizeBytes < SizeBytes
   if (!Version || json.SameVersions.includes(Version) || (!hasShrunk && git.notCheckedOut.length === 0))
@@ -92,7 +86,10 @@ async function compareReadOnly(
     Files.flatMap(({ Contents = [] }) => Contents).map(([path, digest]) => [path.slice(FILES_ROOT.length + 1), digest]),
   )
   const path = resolveSource(source, project.directory)
-  const own = await listFiles({ ...source, path, excludes: isDesktopFile, excludesFile: isBackupKeyFile }, signal)
+  const own = await listFiles(
+    { ...source, path, excludes: exclusionsOf(source), excludesFile: isBackupKeyFile },
+    signal,
+  )
   // A directory with too many files to compare has more than a clone's placeholders.
   const hasChanged = !own || [...own].some(([name, digest]) => isChange(name, digest, sent.get(name) ?? ''))
   const missing = [...sent.keys()].filter((name) => !own?.has(name))
@@ -102,6 +99,9 @@ async function compareReadOnly(
     changedPaths: hasChanged ? [json.Path] : [],
   }
 }
+
+const hasPointers = ({ tracked }: DataSource): boolean =>
+  Boolean(tracked?.some(({ kind, isCheckedOut }) => kind === 'lfs' && !isCheckedOut))
 
 /** Whether one of these files is missing since git has not checked it out. */
 function lacksAny({ notCheckedOut }: TrackedDirectory, names: readonly string[]): boolean {

@@ -5,7 +5,7 @@ import type { Progress } from '../compose/progress.js'
 import { busyWaiter } from '../stack/busy-stack.js'
 import type { DeploymentBody } from '../stack/capabilities.js'
 import { StackBusy } from '../stack/deployment.js'
-import { confirmCommits, confirmPlan } from './confirmations.js'
+import { confirmCommits, confirmLostFiles, confirmPlan } from './confirmations.js'
 import { copiesDataFirst } from './copy.js'
 import { sendSources } from './data.js'
 import { copyData, submitAndFollow } from './follow.js'
@@ -62,6 +62,7 @@ async function planAndDeploy(context: Context, flags: ProjectDeployFlags, output
   printPlan(prepared, output)
   if (flags.dryRun) context.cli.out(dryRunOutput(prepared, output))
   await confirmCommits(prepared).catch(report)
+  await confirmLostFiles(prepared).catch(report)
   if (flags.dryRun) return
   await confirmPlan(prepared).catch(report)
 
@@ -91,7 +92,8 @@ async function sendPaths(prepared: PreparedDeploy): Promise<PreparedDeploy> {
   // The stack may have changed during a long copy.
   const planned =
     layout.Uploads.length > 0 ? await planServices(run, withPlan({ ...mounts, files }, layout)) : prepared.planned
-  const Checkout = { ...body.Checkout, Sources: sources.map(({ json }) => json), Files: files.map(({ json }) => json) }
+  const Sources = body.Checkout.Sources.map((source, i) => ({ ...source, IsSent: sources[i]!.json.IsSent }))
+  const Checkout = { ...body.Checkout, Sources, Files: files.map(({ json }) => json) }
   return { ...prepared, planned, body: { ...body, Checkout } }
 }
 

@@ -17,6 +17,28 @@ export function commitTime(directory: string, commit: string): number {
 export const isShallow = (directory: string): boolean =>
   git(directory, 'rev-parse', '--is-shallow-repository').stdout.trim() === 'true'
 
+/** Returns the commits of HEAD's history that have no parent. A shallow clone does not know them, and has none. */
+export function rootCommits(directory: string): string[] {
+  if (isShallow(directory)) return []
+  return git(directory, 'rev-list', '--max-parents=0', 'HEAD', '--').stdout.split('\n').filter(Boolean).sort()
+}
+
+/** Whether HEAD is in the history of this commit. False if the repository lacks it. */
+export const isDescendant = (directory: string, commit: string): boolean =>
+  COMMIT_ID.test(commit) && git(directory, 'merge-base', '--is-ancestor', 'HEAD', commit).status === 0
+
+/** Returns the files and submodules that a commit has below a directory, relative to that. Null if the repository lacks the commit. */
+export function pathsOfCommit(directory: string, commit: string): string[] | null {
+  if (!COMMIT_ID.test(commit)) return null
+  const { status, stdout } = git(directory, 'ls-tree', '-r', '-z', '--name-only', commit)
+  return status === 0 ? stdout.split('\0').filter(Boolean) : null
+}
+
 // A partial clone would otherwise ask its remote for a commit that it lacks.
 const git = (cwd: string, ...args: string[]): SpawnSyncReturns<string> =>
-  spawnSync('git', args, { cwd, encoding: 'utf8', env: { ...process.env, GIT_NO_LAZY_FETCH: '1' } })
+  spawnSync('git', args, {
+    cwd,
+    encoding: 'utf8',
+    maxBuffer: Number.POSITIVE_INFINITY,
+    env: { ...process.env, GIT_NO_LAZY_FETCH: '1' },
+  })

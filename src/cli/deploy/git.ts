@@ -1,6 +1,6 @@
 // Finds out what git knows about a checkout.
 import { type SpawnSyncReturns, spawnSync } from 'node:child_process'
-import { existsSync, lstatSync, readdirSync, type Stats } from 'node:fs'
+import { existsSync, lstatSync, readdirSync, readFileSync, type Stats } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
 import type { ManifestJson } from '../../common/api/project.js'
 import { isWithin, overlap } from '../../common/rules/mount-paths.js'
@@ -16,14 +16,74 @@ export function gitState(directory: string): Partial<Pick<ManifestJson, 'GitComm
   return { GitCommit: stdout.trim(), GitDirty: git(directory, 'diff', '--quiet', 'HEAD', '--').status === 1 }
 }
 
+/** Returns git's message if it cannot read the repository that has a directory, as one of another user. Otherwise returns "". */
+export function gitFailure(directory: string): string {
+  if (!isInRepository(directory)) return ''
+  const { status, stderr, error } = git(directory, 'rev-parse', '--git-dir')
+  return status === 0 ? '' : (error?.message ?? stderr.trim().replace(/\s*\n\s*/g, ' '))
+}
+
+/** A path that git tracks. `name` is relative to the directory that was asked about, and "" stands for all of that. */
+export interface TrackedPath {
+  readonly name: string
+  readonly kind: 'file' | 'lfs' | 'submodule'
+  /** False outside a sparse checkout, for a submodule that is not initialized, and for a file that has only its LFS pointer. */
+  readonly isCheckedOut: boolean
+}
+
+/** Lists what git tracks in a directory and its submodules, or of one file. Null outside a repository, and without git. */
+export function trackedPaths(directory: string): TrackedPath[] | null {
+  const root = repositoryOf(directory)
+  const entries = root === null ? null : indexEntries(root, directory)
+  if (root === null || entries === null) return null
+  const lfsFiles = new Set(listFiles(root, ':(attr:filter=lfs)').map((name) => join(root, name)))
+  return entries.flatMap(({ path, isSubmodule, skipsWorktree }): TrackedPath[] => {
+    const name = isWithin(directory, path) ? '' : relative(directory, path)
+    if (isSubmodule) {
+      const isCheckedOut = existsSync(join(path, '.git'))
+      const inner = (isCheckedOut && trackedPaths(path)) || []
+      return [{ name, kind: 'submodule', isCheckedOut }, ...inner.map((p) => ({ ...p, name: join(name, p.name) }))]
+    }
+    if (skipsWorktree && !statsOf(path)) return [{ name, kind: 'file', isCheckedOut: false }]
+    return [
+      lfsFiles.has(path)
+        ? { name, kind: 'lfs', isCheckedOut: !isLfsPointer(path) }
+        : { name, kind: 'file', isCheckedOut: true },
+    ]
+  })
+}
+
+/** As in the specification of Git LFS, a pointer has less than 1024 bytes, and begins with its version. */
+function isLfsPointer(path: string): boolean {
+  const stats = statsOf(path)
+  if (!stats?.isFile() || stats.size >= 1024) return false
+  return readFileSync(path, 'latin1').startsWith('version https://git-lfs.github.com/spec/')
+}
+
+/** Lists the files in a directory and its submodules whose names begin with ".env", and that git ignores. */
+export function ignoredEnvFiles(directory: string, tracked: readonly TrackedPath[] | null): string[] {
+  if (!tracked || !statsOf(directory)?.isDirectory()) return []
+  const submodules = tracked.flatMap(({ name, kind, isCheckedOut }) =>
+    kind === 'submodule' && isCheckedOut ? name : [],
+  )
+  return ['', ...submodules].flatMap((prefix) =>
+    listFiles(join(directory, prefix), '--others', '--ignored', '--exclude-standard', ':(glob)**/.env*')
+      .filter((name) => !name.endsWith('/') && basename(name).startsWith('.env'))
+      .map((name) => join(prefix, name)),
+  )
+}
+
+/** Returns the names that `git ls-files` prints; none if it fails. */
+function listFiles(directory: string, ...args: string[]): string[] {
+  const { status, stdout } = git(directory, 'ls-files', '-z', ...args)
+  return status === 0 ? stdout.split('\0').filter(Boolean) : []
+}
+
 /** What git says about the files of a directory. */
 export interface TrackedDirectory {
   /** Whether it has neither untracked nor ignored files, also in its submodules. */
   readonly isFullyTracked: boolean
-  /**
-   * The relative paths that git has not checked out: those outside a sparse checkout, and submodules that are not initialized.
-   * "" stands for the whole directory.
-   */
+  /** The names of the paths that git has not checked out, as in `TrackedPath`. */
   readonly notCheckedOut: readonly string[]
 }
 
@@ -37,25 +97,24 @@ export function trackedDirectory(
   directory: string,
   projectDirectory: string,
   isLeftOut: (name: string) => boolean = () => false,
+  tracked: readonly TrackedPath[] | null = trackedPaths(directory),
 ): TrackedDirectory {
-  const root = repositoryOf(directory)
-  const entries = root === null ? null : indexEntries(root, directory)
-  if (root === null || entries === null) return NOT_TRACKED
-  const nameOf = (path: string): string => (isWithin(directory, path) ? '' : relative(directory, path))
-  const notCheckedOut: string[] = []
-  let isFullyTracked = entries.length > 0 ? existsSync(directory) : couldBeTracked(root, directory, projectDirectory)
-  for (const { path, isSubmodule, skipsWorktree } of entries) {
-    if (isSubmodule && existsSync(join(path, '.git'))) {
-      const inner = trackedDirectory(path, projectDirectory, (name) => isLeftOut(join(nameOf(path), name)))
-      isFullyTracked &&= inner.isFullyTracked
-      notCheckedOut.push(...inner.notCheckedOut.map((name) => nameOf(join(path, name))))
-    } else if (isSubmodule) {
-      // Git does not list the files that were copied into its directory.
-      isFullyTracked &&= !statsOf(path)?.isDirectory() || readdirSync(path).length === 0
-      notCheckedOut.push(nameOf(path))
-    } else if (skipsWorktree && !statsOf(path)) notCheckedOut.push(nameOf(path))
+  if (tracked === null) return NOT_TRACKED
+  const hasOtherFiles = ({ name, isCheckedOut }: TrackedPath): boolean => {
+    const path = join(directory, name)
+    if (isCheckedOut) return hasUntrackedFiles(path, (inner) => isLeftOut(join(name, inner)))
+    // Git does not list the files that were copied into the directory of such a submodule.
+    return Boolean(statsOf(path)?.isDirectory()) && readdirSync(path).length > 0
   }
-  return { isFullyTracked: isFullyTracked && !hasUntrackedFiles(directory, isLeftOut), notCheckedOut }
+  const isKnown =
+    tracked.length > 0 ? existsSync(directory) : couldBeTracked(repositoryOf(directory)!, directory, projectDirectory)
+  return {
+    isFullyTracked:
+      isKnown &&
+      !tracked.some((path) => path.kind === 'submodule' && hasOtherFiles(path)) &&
+      !hasUntrackedFiles(directory, isLeftOut),
+    notCheckedOut: tracked.flatMap(({ name, isCheckedOut }) => (isCheckedOut ? [] : name)),
+  }
 }
 
 interface IndexEntry {
@@ -116,11 +175,15 @@ export function ignoredPaths(directory: string): (path: string) => boolean {
 export const isTrackedFile = (path: string): boolean =>
   isInRepository(path) && git(dirname(path), 'ls-files', '--error-unmatch', '--', basename(path)).status === 0
 
+/** Whether git ignores a file. */
+export const isIgnoredFile = (path: string): boolean =>
+  isInRepository(path) && git(dirname(path), 'check-ignore', '--quiet', '--', basename(path)).status === 0
+
 /** Returns the top directory of the innermost repository that has this path, or null. */
 const repositoryOf = (path: string): string | null =>
   existsSync(join(path, '.git')) ? path : path === dirname(path) ? null : repositoryOf(dirname(path))
 
-const isInRepository = (path: string): boolean => repositoryOf(path) !== null
+export const isInRepository = (path: string): boolean => repositoryOf(path) !== null
 
 const git = (cwd: string, ...args: string[]): SpawnSyncReturns<string> =>
   spawnSync('git', args, { cwd, encoding: 'utf8', maxBuffer: Number.POSITIVE_INFINITY })

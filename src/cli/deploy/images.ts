@@ -6,29 +6,37 @@ import type { Existing } from '../../compose/stack/index.js'
 import { inBuildOrder } from '../compose/build.js'
 import type { StackDeploy } from '../stack/deploy.js'
 import { withStackImageNames } from '../stack/stack-image-names.js'
+import type { BuildFiles } from './build-files.js'
 import type { Definition } from './definition.js'
 import { isBuildOfCopy, keepImages } from './kept-images.js'
 import { keepMovedImages } from './moved-tags.js'
+import { findOwnImages, type OwnImages } from './own-images.js'
 import { ProjectBuilds } from './project-builds.js'
 
-/**
- * Builds the project's own images, and looks up the others. A dry run builds none. Returns the lines for the plan, and the
- * images for the project's record. `record` is the present one.
- */
+/** The images of a deploy. */
+export interface PreparedImages extends OwnImages {
+  /** The lines for the plan. */
+  readonly lines: readonly string[]
+  /** The images for the project's record. */
+  readonly builtImages: readonly ProjectImageJson[]
+  readonly buildFiles: ReadonlyMap<string, BuildFiles>
+}
+
+/** Builds the project's own images, and looks up the others. A dry run builds none. `record` is the present one. */
 export async function prepareImages(
   run: StackDeploy,
   p: Project,
   existing: Existing,
   record: ProjectRecordJson | null,
-): Promise<{ readonly lines: string[]; readonly builtImages: ProjectImageJson[] }> {
+): Promise<PreparedImages> {
   const { images, flags } = run
   const recorded = record?.Manifest.Images ?? []
   const named = Object.entries(p.services).filter(([, s]) => s.image)
-  if (flags.requiresDigests) images.loginStack = p.name
+  images.loginStack = p.name
   await images.resolveAll({ ...p, services: Object.fromEntries(named) }, existing.services)
   const withBases = await withNeededBases(run, p, recorded)
   const buildable = buildableServices(run, withBases)
-  const builds = new ProjectBuilds(run, withBases, { images: recorded, services: existing.services })
+  const builds = new ProjectBuilds(run, withBases, { images: recorded, services: existing.services, record })
   const lines: string[] = []
   const pulled = new Set<string>()
   // A build may begin with an image of the project that this deploy does not build.
@@ -43,8 +51,9 @@ export async function prepareImages(
       : await builds.ensure(name)
     if (line) lines.push(line)
   }
+  const own = findOwnImages(images, p, record)
   lines.push(...(await keepImages(run, p, { existing: existing.services, record, builds })))
-  if (!record?.Copy) lines.push(...(await keepMovedImages(run, p, existing.services)))
+  if (!record?.Copy) await keepMovedImages(run, p, existing.services, own.ownImages)
   // An earlier build stays valid for its inputs, also after --no-build or without the service's profile.
   const skipped = recorded.filter(
     ({ Service }) =>
@@ -54,13 +63,13 @@ export async function prepareImages(
   )
   const built = [...builds.images, ...skipped]
   images.isResolvedByLeader = built.length + images.keepsImage.size > 0
-  return { lines, builtImages: built }
+  return { ...own, lines, builtImages: built, buildFiles: builds.files }
 }
 
 /** Gives the images that a deployer builds their names in the stack. Call it before anything reads a name. */
 export async function nameProjectImages(run: StackDeploy, definition: Definition): Promise<Definition> {
   const { project, record } = definition
-  if (run.flags.requiresDigests) run.images.loginStack = project.name
+  run.images.loginStack = project.name
   const named = await withStackImageNames(run, project, {
     builtNames: async () => record?.Manifest.Images.map(({ Name }) => Name) ?? [],
     needsBuild: async (all, name) =>

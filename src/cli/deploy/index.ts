@@ -23,8 +23,8 @@ export function registerDeploy(parent: Command, cli: Cli): void {
   const deploy = parent.command('deploy').description('Deploy a Compose project to the swarm, with its files and data')
   deployFlags(projectFlags(deploy))
     .argument('[service...]', 'deploy only these services and what they depend on')
-    .option('--allow-missing <path>', 'deploy without a file or path that the last deploy had', collect)
-    .option('--allow-stale', 'deploy although this checkout lacks a commit that another has deployed')
+    .option('--allow-missing <path>', 'deploy or build without a file or path that the last deploy had', collect)
+    .option('--allow-stale', 'deploy although this checkout lacks a deployed commit, or seems to be of another project')
     .option('--build', 'build services with a build section even if their image is published')
     .option('--copy-of <stack>', "make the stack a sealed copy, with that stack's present data")
     .option(

@@ -16,12 +16,13 @@ import { isSystemPath, isWithin } from '../../common/rules/mount-paths.js'
 import { isPlaceholder } from '../../common/rules/project-files.js'
 import { isBackupKeyFile } from '../backup-key-files.js'
 import { Exit } from '../command.js'
+import type { OmittedFiles } from './contract.js'
 import { NOT_TRACKED, type TrackedDirectory, trackedDirectory } from './git.js'
 import { accessWarnings, type Ownership, ownershipOf, type PathUser } from './local-owners.js'
 import { type ArchiveOptions, archiveTree } from './tree-archive.js'
 
 /** A local path, and its form in messages. */
-export interface SourcePath extends Tree {
+export interface SourcePath extends Tree, OmittedFiles {
   readonly displayPath: string
   /** Finds the services that mount it, and their users. */
   readonly users?: () => Promise<readonly PathUser[]>
@@ -75,6 +76,7 @@ export async function scanSource(source: SourcePath, options: ScanOptions): Prom
   let hasDesktopFiles = false
   let omittedFile: string | null = null
   const excludes = (name: string): boolean => {
+    if (source.omitted?.has(name)) return true
     const isExcluded = !options.withDesktopFiles && isDesktopFile(name)
     hasDesktopFiles ||= isExcluded
     if (isExcluded && !isFinderSettings(name)) omittedFile ??= name
@@ -143,12 +145,26 @@ export function resolveSource(source: SourcePath, projectDirectory: string): str
   return real
 }
 
-/** Asks git about the files of a directory that a deploy sends. */
+/** Returns the test for the files that a deploy does not send of a directory, by their relative paths. */
+export const exclusionsOf =
+  ({ omitted }: OmittedFiles, withDesktopFiles = false) =>
+  (name: string): boolean =>
+    Boolean(omitted?.has(name)) || (!withDesktopFiles && isDesktopFile(name))
+
+/** Asks git about the files of a path that a deploy sends. A single file is never fully tracked. */
 export function trackedSource(source: SourcePath, projectDirectory: string): TrackedDirectory {
-  if (source.fileName) return NOT_TRACKED
+  if (source.fileName)
+    return { ...NOT_TRACKED, notCheckedOut: source.tracked?.some(({ isCheckedOut }) => !isCheckedOut) ? [''] : [] }
   const isLeftOut = (name: string): boolean =>
-    isFinderSettings(name) || (source.mountPoints ?? []).some((point) => isWithin(name, point.name))
-  return trackedDirectory(resolveSource(source, projectDirectory), realPath(projectDirectory), isLeftOut)
+    isFinderSettings(name) ||
+    Boolean(source.omitted?.has(name)) ||
+    (source.mountPoints ?? []).some((point) => isWithin(name, point.name))
+  return trackedDirectory(
+    resolveSource(source, projectDirectory),
+    realPath(projectDirectory),
+    isLeftOut,
+    source.tracked,
+  )
 }
 
 /** Resolves the symbolic links in a path as realpath(3) does, but allows its last components to be missing. */

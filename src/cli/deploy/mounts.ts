@@ -21,6 +21,7 @@ import { describeImports, withImportedFiles } from './imports.js'
 import { withPathUsers } from './local-owners.js'
 import type { PathFacts } from './local-paths.js'
 import { realPath } from './local-source.js'
+import { withOmittedFiles } from './omitted-files.js'
 import { describeProjectFiles, type ScannedFiles, withFileVersions } from './project-files.js'
 import { checkedProtectionLabels, withProtection } from './protection.js'
 import { emptiedVolume, followedParts, keptParts, replacedPaths, withDeployedVersions } from './replaced-paths.js'
@@ -54,8 +55,9 @@ export async function scanMounts(
   const own = selected(declared, services)
   const imageVolumes = await fetchImageVolumes(deploy, own, { images, deployed })
   const volumes = await withExternalVolumes(deploy.api, own, deployed)
+  const facts = { ...localFileSystem(), volumes, imageVolumes }
   const all = withPathUsers(
-    classifyMounts(declared, { ...localFileSystem(), volumes, imageVolumes }),
+    withOmittedFiles(classifyMounts(declared, facts), { context: deploy.context, declared, realPath: facts.realPath }),
     serviceUsers(deploy, declared, images),
   )
   const classified = selectedMounts(all, services)

@@ -1,6 +1,5 @@
 // Keeps a deploy from upgrading a service with data as a side effect (docs/reference/updates.md, "Moved tags").
 import type { ContainerSpecJson, MountJson, NetworkAttachmentJson } from '../../common/api/service-spec.js'
-import { listOf } from '../../common/list-of.js'
 import { containerWords } from '../../common/rules/container-words.js'
 import { isDataStore } from '../../common/rules/data-stores.js'
 import { shortDigest } from '../../common/rules/image-updates.js'
@@ -17,7 +16,6 @@ import {
   STACK,
 } from '../../compose/stack/index.js'
 import { swarmServiceName } from '../../compose/translate/index.js'
-import { Exit } from '../command.js'
 import { nameList } from '../polling.js'
 import type { PlannedStack, StackDeploy } from '../stack/deploy.js'
 import { isDeployedWith } from '../stack/images.js'
@@ -25,12 +23,17 @@ import { dataMountsOfSpec } from '../stack/spec-mounts.js'
 import { sourceStatus } from './data-volumes.js'
 
 /**
- * If the deploy builds or names a new image, keeps the images that moved tags would replace in services whose data cannot be
- * restored. The other services with such an image's name keep theirs too. Returns the lines for the plan.
+ * If the deploy has changes of its own, keeps the images that moved tags would replace in services whose data cannot be restored,
+ * and warns of that. The other services with such an image's name keep theirs too. The team's own images follow their tags.
  */
-export async function keepMovedImages(run: StackDeploy, p: Project, deployed: readonly Service[]): Promise<string[]> {
+export async function keepMovedImages(
+  run: StackDeploy,
+  p: Project,
+  deployed: readonly Service[],
+  ownImages: ReadonlySet<string>,
+): Promise<void> {
   const { flags, images } = run
-  if (flags.requiresDigests || flags.copyOf) return []
+  if (flags.requiresDigests || flags.copyOf) return
   const isNew = (image: string): boolean => {
     const users = deployed.filter(({ Spec }) => isDeployedWith(Spec, image))
     const { isBuilt, digest } = images.lookupOf(image) ?? {}
@@ -38,15 +41,15 @@ export async function keepMovedImages(run: StackDeploy, p: Project, deployed: re
     return Boolean(isBuilt) && users.some(({ Spec }) => digestOf(Spec) !== digest)
   }
   const keys = Object.keys(p.services)
-  if (!keys.some((key) => isNew(imageOf(p, key)))) return []
-  const upgraded = await upgradedServices(run, p, deployed)
-  const lines: string[] = []
+  if (!flags.keepsMovedImages && !keys.some((key) => isNew(imageOf(p, key)))) return
+  const upgraded = await upgradedServices(run, p, deployed, ownImages)
   for (const [image, [source]] of Map.groupBy(upgraded, ({ Spec }) => declaredImage(Spec))) {
     const users = keys.filter((key) => p.services[key]!.image === image)
     const names = users.filter((key) => !p.services[key]!.pull_policy).map((key) => swarmServiceName(p, key))
-    const [next, present] = [images.lookupOf(image)!.digest, digestOf(source!.Spec)!].map(shortDigest)
-    lines.push(
-      `Image ${image}: --pull would deploy ${next}, and ${present} stays in ${nameList(names)}, since the data has no restore point`,
+    const next = shortDigest(images.lookupOf(image)!.digest)
+    const present = shortDigest(digestOf(source!.Spec)!)
+    run.warn(
+      `${image} is now ${next}, and ${present} stays in ${nameList(names)}, since the data has no restore point: for a tag that you push yourself, set "pull_policy: always". To deploy it once, add --pull`,
     )
     for (const name of names)
       images.keepsImage.set(
@@ -56,19 +59,19 @@ export async function keepMovedImages(run: StackDeploy, p: Project, deployed: re
     // The volumes and users of the image are then looked up in the one that runs.
     if (names.length === users.length) images.setDeployed(image, source!)
   }
-  return lines
 }
 
 /**
- * Checks that a deploy with changes of its own does not also give a new image to a service whose data cannot be restored. A
- * deploy without such changes is run for the new images. @throws Exit
+ * Whether a plan with changes of its own also gives a new image to a service whose data cannot be restored. A deploy without
+ * such changes is run for the new images.
  */
-export async function checkMovedTags(
+export async function upgradesBesideChanges(
   run: StackDeploy,
   { plan, existing, files }: PlannedStack,
   declared: Project,
-): Promise<void> {
-  if (run.flags.requiresDigests) return
+  ownImages: ReadonlySet<string>,
+): Promise<boolean> {
+  if (run.flags.requiresDigests || run.flags.keepsMovedImages) return false
   const getsImage = ({ spec, old }: ServiceStep): boolean =>
     old !== null && hasMovedTag(run, old.Spec, declaredImage(spec))
   const networks = new Map(existing.networks.map(({ Id, Name }) => [Id, Name]))
@@ -82,25 +85,25 @@ export async function checkMovedTags(
   }
   const hasOwnChange =
     plan.services.some(isEdited) || files.some(({ id }) => id === null) || (run.flags.prune && plan.orphans.length > 0)
-  if (!hasOwnChange) return
-  const upgraded = (await upgradedServices(run, declared, existing.services)).filter(({ Spec }) =>
+  if (!hasOwnChange) return false
+  return (await upgradedServices(run, declared, existing.services, ownImages)).some(({ Spec }) =>
     plan.services.some(({ spec }) => spec.Name === Spec.Name && digestOf(spec) !== digestOf(Spec)),
-  )
-  if (upgraded.length === 0) return
-  const tags = listOf([...new Set(upgraded.map(({ Spec }) => declaredImage(Spec)))])
-  throw new Exit(
-    1,
-    `beside your changes, the deploy would give ${nameList(upgraded.map(({ Spec }) => Spec.Name))} another image of ${tags}, with no restore point of the data: add --pull to deploy that too, set "pull_policy: always" for a tag that you push yourself, or keep the images with "shoal protect --updates notify"`,
   )
 }
 
 /** Returns the deployed services that a moved tag would upgrade, and whose data or data store has no restore points. */
-async function upgradedServices(run: StackDeploy, p: Project, deployed: readonly Service[]): Promise<Service[]> {
+async function upgradedServices(
+  run: StackDeploy,
+  p: Project,
+  deployed: readonly Service[],
+  ownImages: ReadonlySet<string>,
+): Promise<Service[]> {
   const upgraded: Service[] = []
   for (const [key, { image = '', pull_policy, depends_on = {} }] of Object.entries(p.services)) {
     const name = swarmServiceName(p, key)
     const service = deployed.find(({ Spec }) => Spec.Name === name)
-    if (!service || pull_policy || run.images.keepsImage.has(name) || !hasMovedTag(run, service.Spec, image)) continue
+    if (pull_policy || ownImages.has(image)) continue
+    if (!service || run.images.keepsImage.has(name) || !hasMovedTag(run, service.Spec, image)) continue
     const dependencies = Object.keys(depends_on).map((other) => swarmServiceName(p, other))
     const stores = deployed.map(({ Spec }) => Spec).filter((other) => usesDataStore(service.Spec, dependencies, other))
     const mounts = [service.Spec, ...stores].flatMap(dataMountsOfSpec)
@@ -112,7 +115,8 @@ async function upgradedServices(run: StackDeploy, p: Project, deployed: readonly
 
 /** Whether the registry has another image under the name that a service was deployed with. */
 function hasMovedTag({ images }: StackDeploy, deployed: ServiceSpec, image: string): boolean {
-  const [found, digest] = [images.lookupOf(image), digestOf(deployed)]
+  const found = images.lookupOf(image)
+  const digest = digestOf(deployed)
   if (!found || found.isBuilt || found.isCached || images.unbuilt.has(image)) return false
   return declaredImage(deployed) === image && digest !== undefined && digest !== found.digest
 }

@@ -8,6 +8,7 @@ import type { Progress } from '../compose/progress.js'
 import { removalLines } from '../stack/confirm.js'
 import { dryRunText, once, type PlannedStack } from '../stack/deploy.js'
 import { type ChangedVariable, changedVariables, variableLines } from '../stack/variable-lines.js'
+import { omittedFileLines } from './deploy-inputs.js'
 import { pinnedNodes } from './host-paths.js'
 import { changedImageLines } from './image-updates.js'
 import { mountLine } from './mount-lines.js'
@@ -34,7 +35,7 @@ export function createOutput(context: Context, flags: ProjectDeployFlags, progre
   const printOnce = (...lines: readonly string[]): void => {
     for (const line of lines) printLine(line)
   }
-  return { progress, print, printOnce, warnings }
+  return { progress, print, printOnce, warnings, answers: new Map() }
 }
 
 export function printPlan(prepared: PreparedDeploy, { print, progress }: Output): void {
@@ -49,6 +50,7 @@ export function printPlan(prepared: PreparedDeploy, { print, progress }: Output)
     ...mounts.classified.mounts.map((mount) => mountLine(mount, described)),
     ...planLines(plan),
     ...translation.lines,
+    ...omittedFileLines(prepared.inputs),
     ...changedImageLines(planned.plan, run.images.built),
     ...variableLines(variablesOf(planned, plan)),
   )

@@ -1,6 +1,7 @@
 // The steps from a checkout to the leader's plan (docs/internals/projects.md). None changes a service or data.
 import type { ProjectRecordJson } from '../../common/api/project.js'
 import type { PlanJson } from '../../common/api/project-plan.js'
+import { listOf } from '../../common/list-of.js'
 import type { Project } from '../../compose/index.js'
 import { withLiteralText } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
@@ -9,22 +10,35 @@ import { requireNoRunningJobs } from '../stack/busy-stack.js'
 import type { DeploymentBody } from '../stack/capabilities.js'
 import { checkStack, createDeploy, type PlannedStack, planChanges, type StackDeploy } from '../stack/deploy.js'
 import { fetchPlan } from '../stack/deployment.js'
+import { isCiJob } from '../stdin.js'
 import { requireBackupCoverage } from './backup-coverage.js'
 import { checkoutOf } from './checkout.js'
+import { describeLocalFiles } from './checkout-record.js'
+import { confirmLocalSettings } from './confirmations.js'
 import { copyRequest } from './copy.js'
 import { checkLocalWriters, warnOfAccess } from './data.js'
 import { newDatabaseWarnings } from './databases.js'
 import { fetchStoredState, loadDefinition } from './definition.js'
+import { compareInputs, incompletePathWarnings } from './deploy-inputs.js'
 import { followPhases, phasePrinter } from './follow.js'
 import { projectUpdates } from './image-updates.js'
 import { nameProjectImages } from './images.js'
-import { inspectCheckout } from './local-checkout.js'
+import { inspectCheckout, type LocalCheckout } from './local-checkout.js'
+import {
+  checkFirstFile,
+  findLocalSettings,
+  leaveOut,
+  type SettingsChoice,
+  settingsToLeaveOut,
+} from './local-settings.js'
 import { checkLostVariables } from './lost-variables.js'
 import { fetchProjectRecord, manifestOf } from './manifest.js'
 import { migrationPatterns } from './migration-setting.js'
 import { checkSettingsPlace } from './misplaced-settings.js'
 import { scanMounts, withPlan } from './mounts.js'
-import { checkMovedTags } from './moved-tags.js'
+import { upgradesBesideChanges } from './moved-tags.js'
+import { checkDomains, checkRepository } from './other-project.js'
+import { checkFailedLookups } from './own-images.js'
 import { filesLine } from './plan-output.js'
 import { checkTakenOverPorts, hasTakenOverOverridePort } from './port-defaults.js'
 import {
@@ -37,7 +51,7 @@ import {
   type ReadProject,
 } from './prepared-deploy.js'
 import { ProjectCode } from './project-code.js'
-import { projectRehearses, protectionLabels } from './protection.js'
+import { projectRehearses, protectionLabels, settingsText } from './protection.js'
 import { renamedProjectWarnings } from './renamed-project.js'
 import { selected } from './selection.js'
 import { describeHistory, findMissingCommits, variableDigests, withMissingCommits } from './stale-checkout.js'
@@ -53,6 +67,7 @@ export async function prepare(context: Context, flags: ProjectDeployFlags, outpu
   const built = await buildAndScan(read)
   const laidOut = await planPaths(built, output)
   checkTakeover(laidOut)
+  await confirmLocalSettings(laidOut, output)
   await checkCopies(laidOut)
   const prepared = await planDeployment(await withCode(laidOut, code), output)
   await checkImages(prepared)
@@ -68,8 +83,17 @@ async function readProject(context: Context, flags: ProjectDeployFlags, output: 
     run = await createDeploy(context, flags, progress)
     return recordAfterTakeover(run, name, print)
   }
+  context.choose(null)
   const stored = await fetchStoredState(context, fetchRecord, flags)
-  const checkout = inspectCheckout(context.projectFiles().directory)
+  const checkout = inspectCheckout(context.projectFiles().directory, stored.record)
+  if (checkout.gitFailure)
+    context.warn(
+      `git fails here, so the deploy compares no commits, and takes no file for tracked: ${checkout.gitFailure}`,
+    )
+  // A sealed copy is there to try any checkout.
+  const compared = flags.copyOf || stored.record?.Copy ? null : stored.record
+  if (!flags.allowStale) checkRepository(checkout, compared)
+  const settings = chooseSettings(context, flags, checkout, compared)
   const definition = await nameProjectImages(run, await loadDefinition(context, stored, flags))
   const { project } = definition
   if (!flags.dryRun) output.target = { api: run.api, project }
@@ -79,7 +103,21 @@ async function readProject(context: Context, flags: ProjectDeployFlags, output: 
   output.printOnce(filesLine(context, project), ...definition.envLines, ...(definition.copy?.lines ?? []))
   const interrupt = new AbortController()
   const deploy = { context, api: run.api, progress, flags, signal: interrupt.signal }
-  return { run, deploy, interrupt, checkout, definition }
+  return { run, deploy, interrupt, checkout, settings, definition }
+}
+
+/** Decides about the local Compose files and profiles, and has the context leave out those that do not count. */
+function chooseSettings(
+  context: Context,
+  flags: ProjectDeployFlags,
+  checkout: LocalCheckout,
+  record: ProjectRecordJson | null,
+): SettingsChoice {
+  const found = findLocalSettings(context)
+  if (found.hasLocalFileList && record) checkFirstFile(context, checkout, record)
+  const leftOut = flags.declined ?? settingsToLeaveOut(found.local, checkout.role, flags.takenOver ? null : record)
+  leaveOut(context, leftOut, record)
+  return { ...found, leftOut }
 }
 
 /** Reads the record. A takeover that an earlier command has begun ends first, since its result decides the plan. */
@@ -112,11 +150,16 @@ async function buildAndScan(read: ReadProject): Promise<BuiltProject> {
 
 /** Asks the leader for the plan without services, and compares the commits that it names with this checkout's history. */
 async function planPaths(built: BuiltProject, output: Output): Promise<LaidOutProject> {
-  const { run, deploy, checkout, definition, translation, mounts } = built
+  const { run, deploy, checkout, settings, definition, translation, mounts } = built
   const { context, flags } = deploy
   const body = {
     Manifest: manifestOf(definition, selected(translation.project, flags.services ?? []), translation.builtImages),
-    Checkout: await checkoutOf(deploy, definition, mounts),
+    Checkout: {
+      ...(await checkoutOf(deploy, definition, mounts)),
+      // The files that another checkout's .env leaves out are missing, and no decision.
+      ...(settings.hasLocalFileList && checkout.role === 'other' && { NamesFiles: false }),
+      ...(definition.record?.Checkout && { IsCiJob: isCiJob() }),
+    },
     Copy: copyRequest(definition.copy?.settings ?? null, flags),
   }
   const layout = await askLeader(built, { Services: [], ...body }, output)
@@ -124,12 +167,15 @@ async function planPaths(built: BuiltProject, output: Output): Promise<LaidOutPr
   const missingCommits = findMissingCommits(checkout, layout.DeployedCommits ?? [])
   const isQuiet = flags.json || (output.progress.style === 'quiet' && !flags.dryRun)
   for (const { line } of missingCommits) (isQuiet ? run.warn : output.printOnce)(line)
+  for (const warning of incompletePathWarnings(built, layout)) run.warn(warning)
+  const inputs = compareInputs(built, layout)
   const Checkout = {
     ...body.Checkout,
+    ...(layout.RecordsLocalFiles && describeLocalFiles(built, inputs)),
     ...describeHistory(checkout, layout),
     VariableDigests: variableDigests(definition.manifest.Variables, context.projectFiles().lookup),
   }
-  return { ...built, body: { ...body, Checkout }, layout, missingCommits }
+  return { ...built, body: { ...body, Checkout }, layout, inputs, missingCommits }
 }
 
 /** Returns the leader's plan for a request, and prints its warnings. @throws Exit; StackBusy */
@@ -147,9 +193,20 @@ async function askLeader(
   return plan
 }
 
-/** Checks the ports against the containers of a takeover, which only the plan names. @throws Exit; PlanAgain */
-function checkTakeover({ definition: { project }, translation, layout }: LaidOutProject): void {
+/** Gives a takeover the settings and the ports that its containers have. Only the plan names those. @throws Exit; PlanAgain */
+function checkTakeover({
+  run,
+  settings: { leftOut },
+  definition: { project },
+  translation,
+  layout,
+}: LaidOutProject): void {
   const takenOver = layout.Takeover?.Containers ?? []
+  const settings = [...leftOut.files, ...leftOut.profiles.map((name) => `profile ${name}`)]
+  if (takenOver.length > 0 && settings.length > 0 && !run.flags.takenOver) {
+    run.warn(`the deploy takes over containers of "compose up", so it does read ${listOf(settings)}`)
+    throw new PlanAgain({ takenOver })
+  }
   checkTakenOverPorts(project, translation.restrictedPorts, takenOver)
   if (hasTakenOverOverridePort(project, translation.restrictedPorts, takenOver)) throw new PlanAgain({ takenOver })
 }
@@ -173,13 +230,14 @@ async function withCode(laidOut: LaidOutProject, code: ProjectCode | null): Prom
 
 /** Makes the specifications, and asks the leader for the whole plan. */
 async function planDeployment(laidOut: LaidOutProject, output: Output): Promise<PreparedDeploy> {
-  const { run, definition, mounts, body, layout, missingCommits } = laidOut
+  const { run, deploy, checkout, definition, mounts, body, layout, missingCommits } = laidOut
   const planned = await planServices(run, withPlan(mounts, layout))
+  if (!deploy.flags.allowStale && !definition.copy) checkDomains(checkout, planned, Boolean(run.flags.prune))
   checkLostVariables(definition, planned.plan)
   // The warning about a renamed project comes first, since it explains why the managers find the project's ports and
   // domains in use.
   if (planned.existing.services.length === 0 && !definition.copy)
-    for (const warning of await renamedProjectWarnings(run.api, planned.project)) run.warn(warning)
+    for (const warning of await renamedProjectWarnings(run.api, planned.project, checkout)) run.warn(warning)
   const plan = await askLeader(laidOut, { ...planned.request!, ...body }, output).catch((error: unknown) => {
     throw withMissingCommits(error, missingCommits)
   })
@@ -199,8 +257,20 @@ export async function planServices(run: StackDeploy, project: Project): Promise<
   )
 }
 
-/** Checks the images that the plan replaces. @throws Exit */
-async function checkImages({ run, definition, planned, plan }: PreparedDeploy): Promise<void> {
+/** Checks the images that the plan replaces, and those that it keeps for lack of an answer. @throws Exit; PlanAgain */
+async function checkImages(prepared: PreparedDeploy): Promise<void> {
+  const { run, definition, translation, planned, plan } = prepared
+  const { ownImages } = translation
+  checkFailedLookups(run.images, planned, { ownImages, hasChanges: hasChanges(prepared) })
   // A failed rehearsed deploy restores the data, and that of a copy can be copied again.
-  if (!plan.Rehearsal?.RestoresData && !definition.copy) await checkMovedTags(run, planned, definition.project)
+  if (plan.Rehearsal?.RestoresData || definition.copy) return
+  if (await upgradesBesideChanges(run, planned, definition.project, ownImages))
+    throw new PlanAgain({ keepsMovedImages: true })
 }
+
+/** Whether a deploy changes a service, a file, the data or the project's settings. */
+const hasChanges = ({ definition: { project, record }, planned, plan }: PreparedDeploy): boolean =>
+  plan.Services.some(({ Action, Forced }) => Action !== 'keep' || Forced) ||
+  planned.files.some(({ id }) => id === null) ||
+  plan.Started.length + plan.Uploads.length + plan.Conversions.length > 0 ||
+  settingsText(project) !== record?.Manifest.Settings

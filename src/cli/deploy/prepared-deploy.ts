@@ -5,7 +5,9 @@ import type { DeploymentBody } from '../stack/capabilities.js'
 import type { DeployFlags, PlannedStack, StackDeploy } from '../stack/deploy.js'
 import type { DataFlags, DeployContext } from './contract.js'
 import type { Definition } from './definition.js'
+import type { DeployInputs } from './deploy-inputs.js'
 import type { LocalCheckout } from './local-checkout.js'
+import type { SettingsChoice } from './local-settings.js'
 import type { ScannedMounts } from './mounts.js'
 import type { RefusedDeploy } from './refusal-report.js'
 import type { MissingCommit } from './stale-checkout.js'
@@ -28,6 +30,8 @@ export interface Output {
   readonly printOnce: (...lines: readonly string[]) => void
   /** The warnings so far, which `--json` prints. */
   readonly warnings: PlanWarning[]
+  /** The answers that a person has given, by their questions. A deploy that is planned again does not repeat those. */
+  readonly answers: Map<string, boolean>
   /** Set once the project is read, unless this is a dry run. */
   target?: RefusedDeploy
 }
@@ -38,6 +42,7 @@ export interface ReadProject {
   readonly deploy: DeployContext
   readonly interrupt: AbortController
   readonly checkout: LocalCheckout
+  readonly settings: SettingsChoice
   readonly definition: Definition
 }
 
@@ -53,6 +58,7 @@ export interface LaidOutProject extends BuiltProject {
   readonly body: Pick<DeploymentBody, 'Manifest' | 'Copy'> & { readonly Checkout: CheckoutJson }
   /** The plan without services. It has the versions of the paths and their nodes, on which the specifications depend. */
   readonly layout: PlanJson
+  readonly inputs: DeployInputs
   readonly missingCommits: readonly MissingCommit[]
 }
 

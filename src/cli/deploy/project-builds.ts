@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { NodeJson } from '../../common/api/node.js'
-import type { ProjectImageJson } from '../../common/api/project.js'
+import type { ProjectImageJson, ProjectRecordJson } from '../../common/api/project.js'
 import { imageDigest } from '../../common/api/service-updates.js'
 import { splitTag } from '../../common/image-reference.js'
 import { serviceImageName } from '../../common/rules/spec-normal-form.js'
@@ -19,26 +19,36 @@ import { showProgress } from '../progress.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import { checkBuild, findLocalImage } from '../stack/build.js'
 import { reportBuiltPlatforms } from '../stack/built-platforms.js'
+import { listDeployments } from '../stack/capabilities.js'
 import type { StackDeploy } from '../stack/deploy.js'
 import type { ImageResolver } from '../stack/images.js'
+import { type BuildFiles, checkBuildFiles, inspectBuildFiles } from './build-files.js'
+import { buildInputsDigest } from './build-inputs.js'
 import { SHOAL_FILE_PATTERNS } from './load.js'
 
 /** The builds of one deploy. */
 export class ProjectBuilds {
   /** The images that this deploy has built or reused. */
   readonly images: ProjectImageJson[] = []
+  /** What git says about the files of each of those builds, and of those that a dry run would make, by service. */
+  readonly files = new Map<string, BuildFiles>()
   /** The digests of base images in the cluster or a registry, by name. */
   readonly #bases = new Map<string, Promise<string>>()
 
   constructor(
     private readonly run: StackDeploy,
     private readonly project: Project,
-    private readonly last: { readonly images: readonly ProjectImageJson[]; readonly services: readonly Service[] },
+    private readonly last: {
+      readonly images: readonly ProjectImageJson[]
+      readonly services: readonly Service[]
+      readonly record: ProjectRecordJson | null
+    },
   ) {}
 
   /** Gives a service its image. A dry run builds none. Returns the line for the plan, if there is one. */
   async ensure(service: string): Promise<string | null> {
-    const { api, images, flags } = this.run
+    const { api, context, images, flags } = this.run
+    this.files.set(service, inspectBuildFiles(context, this.project.directory, this.project.services[service]!.build!))
     const name = imageOf(this.project, service)
     const recorded = this.last.images.find((image) => image.Service === service && image.Name === name)
     if (flags.dryRun && !recorded) return this.#planBuild(service)
@@ -53,13 +63,33 @@ export class ProjectBuilds {
       const isSame = inputs !== '' && recorded!.InputsDigest === inputs
       return this.#planBuild(service, isSame && (await this.#reuse(recorded!, local).catch(ifRefused(false))))
     }
+    this.#checkFiles(service)
+    const wasBuiltByHand = this.#wasBuiltByHand(name, local)
     await this.#build(service, local, inputs)
+    if (wasBuiltByHand && images.built.get(name) !== local!.Id && !(await this.#wasDeployedSince(local!)))
+      this.run.warn(
+        `the deploy replaces the image ${name}, which was built before with other arguments or files: to deploy an image that you have built by hand, add --no-build`,
+      )
     return null
+  }
+
+  #checkFiles(service: string): void {
+    const { context, flags } = this.run
+    const record = flags.copyOf || this.last.record?.Copy ? null : this.last.record
+    checkBuildFiles(context, { service, files: this.files.get(service)!, record, allowMissing: flags.allowMissing })
+  }
+
+  /** Whether a deployment has begun since an image got its name. The image is then that of a deploy which has failed. */
+  async #wasDeployedSince(image: Image): Promise<boolean> {
+    const deployments = await listDeployments(this.run.api, this.project.name).catch(ifRefused(null))
+    const taggedMs = Date.parse(image.Metadata?.LastTagTime ?? '')
+    return Boolean(deployments?.some(({ CreatedAt = '' }) => Date.parse(CreatedAt) > taggedMs))
   }
 
   async #planBuild(service: string, isKnown = false): Promise<string> {
     const { context, images } = this.run
     const name = imageOf(this.project, service)
+    if (!isKnown) this.#checkFiles(service)
     if (images.isDeployer) await checkBuild(context, this.project, service, images.unbuilt)
     if (!isKnown) images.unbuilt.add(name)
     return `Image ${name}: would be built`
@@ -89,13 +119,13 @@ export class ProjectBuilds {
     return (await this.run.api.get<{ Swarm: { NodeID: string } }>('/info')).Swarm.NodeID
   }
 
-  async #inputsDigest(service: string): Promise<string> {
-    const { buildInputsDigest } = await import('./build-inputs.js')
+  #inputsDigest(service: string): Promise<string> {
     return buildInputsDigest(
       this.project,
       service,
       (name, pulls) => this.#resolveBase(name, pulls),
       (path) => reportBackupKeyFile(path, 'build', this.run.context.warn),
+      this.files.get(service)!.omitted,
     )
   }
 
@@ -195,7 +225,8 @@ export class ProjectBuilds {
     const directory = mkdtempSync(join(tmpdir(), 'shoal-deploy-'))
     try {
       const file = join(directory, 'id')
-      const more = ['--iidfile', file, ...SHOAL_FILE_PATTERNS.flatMap((pattern) => ['--exclude', pattern])]
+      const excluded = [...SHOAL_FILE_PATTERNS, ...this.files.get(service)!.omitted]
+      const more = ['--iidfile', file, ...excluded.flatMap((pattern) => ['--exclude', pattern])]
       await buildService(context.cli, this.project, service, local, { more, progress })
       return readFileSync(file, 'utf8')
     } finally {

@@ -1,20 +1,19 @@
 // Keeps a checkout's own .env out of the images and mounts of a project with stored variables (docs/reference/env.md, "Deploys").
-import { join, relative, resolve } from 'node:path'
+import { join, relative } from 'node:path'
 import type { StackEnvJson } from '../../common/api/stack-env.js'
-import { readFileText } from '../../common/file-text.js'
 import { isIgnored } from '../../common/path-patterns.js'
 import { isWithin } from '../../common/rules/mount-paths.js'
 import { isComposeVariable, variableList } from '../../common/rules/stack-env.js'
 import type { Project, Service } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
-import { contextSourcesOf } from '../compose/dockerfile-images.js'
-import { localContexts } from './build-inputs.js'
-import { isTrackedFile } from './git.js'
+import { copiedPaths, localContexts } from './build-inputs.js'
+import { isIgnoredFile, isTrackedFile } from './git.js'
 import { isLocalSource } from './local-paths.js'
 
 /**
- * Checks the services that are deployed. A .env that git tracks is part of the code, and the same in each checkout.
+ * Checks the services that are deployed. A .env that git tracks is part of the code, and the same in each checkout. One that git
+ * ignores is left out (omitted-files.ts).
  *
  * @throws Exit if one would get a local .env that has other values than the cluster
  */
@@ -27,7 +26,7 @@ export function checkSentEnvFile(context: Context, env: StackEnvJson, project: P
     if (names.length === 0 || !context.isEnvFile(path)) continue
     for (const [name, service] of Object.entries(project.services)) {
       const way = throughBuild(service, path) ?? throughMount(project, service, path)
-      if (!way || isTrackedFile(path)) continue
+      if (!way || isTrackedFile(path) || isIgnoredFile(path)) continue
       const shown = relative(context.workingDirectory, path)
       throw new Exit(
         1,
@@ -49,23 +48,8 @@ function throughBuild({ build }: Service, path: string): Way | null {
   )
   if (!root) return null
   const name = relative(root.path, path)
-  if (root.path === build.context && !mayCopy(build, name)) return null
+  if (!copiedPaths(build, root.path)(name)) return null
   return { place: 'in its image', remedy: `add the line "${name}" to ${join(root.path, '.dockerignore')}` }
-}
-
-function mayCopy(
-  { context = '', dockerfile = 'Dockerfile', dockerfile_inline }: NonNullable<Service['build']>,
-  name: string,
-): boolean {
-  let text: string
-  try {
-    text = dockerfile_inline ?? readFileText(resolve(context, dockerfile))
-  } catch {
-    // The build reports a Dockerfile that cannot be read.
-    return false
-  }
-  const patterns = contextSourcesOf(text).map((source) => resolve('/', source).slice(1) || '**')
-  return isIgnored(name, patterns)
 }
 
 function throughMount(project: Project, { volumes = [], secrets = [] }: Service, path: string): Way | null {

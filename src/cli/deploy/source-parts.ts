@@ -21,7 +21,7 @@ import type { Project } from '../../compose/index.js'
 import { isBackupKeyFile } from '../backup-key-files.js'
 import { Exit } from '../command.js'
 import type { DataSource, DeployContext } from './contract.js'
-import { readError, resolveSource } from './local-source.js'
+import { exclusionsOf, readError, resolveSource } from './local-source.js'
 
 /** How many files that were never sent the leader compares with the cluster's, unless git tracks them. */
 const CHANGES_MAX = 100
@@ -71,10 +71,13 @@ interface PartsInput extends PartRequests {
   /** Whether a container has written to the volume. */
   readonly isData: boolean
   readonly isFullyTracked: boolean
+  /** Whether this checkout has sent the volume's version, so that the times of its files tell whether they have changed. */
+  readonly isSender: boolean
 }
 
 /** The result of comparing a writable path with the files that were sent. */
-export interface ComparedParts extends Pick<CheckoutSource, 'Parts' | 'Followed' | 'HasFileList'> {
+export interface ComparedParts
+  extends Pick<CheckoutSource, 'Parts' | 'Followed' | 'HasFileList' | 'ListsTrackedFiles'> {
   /** Whether `Parts` has each text file that may have changed. */
   readonly hasAllTextFiles: boolean
 }
@@ -83,13 +86,23 @@ export interface ComparedParts extends Pick<CheckoutSource, 'Parts' | 'Followed'
 export async function describeParts(
   { flags, signal }: DeployContext,
   project: Project,
-  { source, sent, replaced, followed, kept, mayHaveOtherChanges, isData, isFullyTracked }: PartsInput,
+  { source, sent, replaced, followed, kept, mayHaveOtherChanges, isData, isFullyTracked, isSender }: PartsInput,
 ): Promise<ComparedParts> {
   const sentDigests = new Map(sent?.Files.filter(([name]) => !isDesktopFile(name)))
   const path = resolveSource(source, project.directory)
-  const tree: Tree = { ...source, path, excludes: isDesktopFile, excludesFile: isBackupKeyFile }
-  const list = (name: string): Promise<Map<string, string> | null> =>
-    listFiles(name === '' ? tree : { ...tree, only: [name] }, signal)
+  const tree: Tree = { ...source, path, excludes: exclusionsOf(source), excludesFile: isBackupKeyFile }
+  const trackedFiles = trackedFilesOf(source)
+  let listsTrackedFiles = false
+  const list = async (name: string): Promise<Map<string, string> | null> => {
+    if (isOmitted(source, name)) return new Map()
+    const all = await listFiles(name === '' ? tree : { ...tree, only: [name] }, signal)
+    // Of too many files, as with node_modules, those that git tracks or that were sent are compared.
+    if (all || !trackedFiles.some((file) => isBelow(file, name))) return all
+    const only = [...trackedFiles, ...sentDigests.keys()].filter((file) => isBelow(file, name))
+    const some = await listFiles({ ...tree, only }, signal)
+    listsTrackedFiles ||= some !== null
+    return some
+  }
   const fail = (error: unknown): never => {
     throw readError(error, { ...source, path })
   }
@@ -102,7 +115,7 @@ export async function describeParts(
     SizeBytes = sizeOfDigest(Digest),
   ): void => {
     const SentDigest = sentDigests.get(Name) ?? ''
-    const IsRemoved = Reason !== 'replace' && Digest === '' && !typeAt(path, Name)
+    const IsRemoved = Reason !== 'replace' && Digest === '' && (!typeAt(path, Name) || isOmitted(source, Name))
     if (!parts.has(Name) && (Reason === 'replace' || Digest !== SentDigest))
       parts.set(Name, { Name, Reason, Digest, SentDigest, IsRemoved, SizeBytes })
   }
@@ -112,7 +125,7 @@ export async function describeParts(
   }
 
   for (const name of replaced) {
-    const type = flags.data === 'empty' ? 'directory' : typeAt(path, name)
+    const type = flags.data === 'empty' ? 'directory' : !isOmitted(source, name) && typeAt(path, name)
     if (!type) throw new Exit(1, `--replace ${shownPart({ source, name })}: ${MISSING_PART}`)
     if (type === 'file') add(name, 'replace', (await listRequested(name))?.get(name) ?? '')
     else if (flags.data === 'empty') add(name, 'replace', '')
@@ -120,7 +133,8 @@ export async function describeParts(
   }
   const Followed: CheckoutFollowed[] = []
   for (const Name of followed) {
-    const [Path, type] = [shownPart({ source, name: Name }), typeAt(path, Name)]
+    const Path = shownPart({ source, name: Name })
+    const type = isOmitted(source, Name) ? null : typeAt(path, Name)
     const files = type ? await listRequested(Name) : new Map<string, string>()
     if (!files)
       throw new Exit(
@@ -128,18 +142,27 @@ export async function describeParts(
         `${Path} is too large to follow the checkout, with more than ${LISTED_FILES_MAX} files or 100MB: follow less of it, or mount it with :ro`,
       )
     compare(files, Name, 'follow')
-    const [own, before] = [totalsOf([...files]), totalsOf([...sentDigests].filter(([name]) => isBelow(name, Name)))]
+    const own = totalsOf([...files])
+    const before = totalsOf([...sentDigests].filter(([name]) => isBelow(name, Name)))
     Followed.push({
-      ...{ Name, Path, Exists: type !== null, FileName: type === 'file' ? Name || source.fileName! : '' },
-      ...{ SizeBytes: own.bytes, FileCount: own.count, SentBytes: before.bytes, SentCount: before.count },
+      Name,
+      Path,
+      Exists: type !== null,
+      FileName: type === 'file' ? Name || source.fileName! : '',
+      SizeBytes: own.bytes,
+      FileCount: own.count,
+      SentBytes: before.bytes,
+      SentCount: before.count,
     })
   }
   const requested = parts.size
   // Without a complete list, each unlisted file counts as changed, and the leader compares it with the volume's.
   const all = (sent?.IsComplete || isData) && mayHaveOtherChanges ? await list('').catch(() => null) : null
   if (all) compare(all, '', 'changed')
-  // The time of a large file differs in each clone. Only tracked files are read, since the others may be a database.
-  for (const part of isData && isFullyTracked ? [...parts.values()].slice(requested) : []) {
+  // The time of a large file differs in each clone. In the checkout that has sent it, an untracked one may be a database, and is not read.
+  for (const part of isData && (isFullyTracked || listsTrackedFiles || !isSender)
+    ? [...parts.values()].slice(requested)
+    : []) {
     const { Name, Digest, SentDigest } = part
     if (hasSameBytes(Digest, SentDigest) || hasOtherBytes(Digest, SentDigest)) continue
     const file = Buffer.from(source.fileName ? path : join(path, Name))
@@ -150,7 +173,7 @@ export async function describeParts(
     .slice(requested)
     .filter(({ Name }) => ![...replaced, ...kept].some((part) => isBelow(Name, part)))
   const isListed = ({ SentDigest }: CheckoutPart): boolean =>
-    SentDigest !== '' || (isFullyTracked && Boolean(sent?.IsComplete))
+    SentDigest !== '' || listsTrackedFiles || (isFullyTracked && Boolean(sent?.IsComplete))
   const added = others.filter((part) => !isListed(part))
   // Text files come first, so that the limit does not hide one behind caches or uploads.
   const texts = new Set(added.filter(({ Name }) => isTextFile(source.fileName ? path : join(path, Name))))
@@ -158,10 +181,21 @@ export async function describeParts(
   return {
     Parts: [...[...parts.values()].slice(0, requested), ...others.filter(isListed), ...limited],
     Followed,
-    HasFileList: Boolean(sent?.IsComplete) && (all !== null || !mayHaveOtherChanges),
+    HasFileList: Boolean(sent?.IsComplete) && !listsTrackedFiles && (all !== null || !mayHaveOtherChanges),
+    ...(listsTrackedFiles && all !== null && isData && { ListsTrackedFiles: true }),
     hasAllTextFiles: !mayHaveOtherChanges || (all !== null && texts.size <= CHANGES_MAX),
   }
 }
+
+/** Returns the files of a directory that git tracks and has checked out. */
+export const trackedFilesOf = ({ fileName, tracked }: DataSource): string[] =>
+  (fileName ? [] : (tracked ?? [])).flatMap(({ name, kind, isCheckedOut }) =>
+    isCheckedOut && kind !== 'submodule' ? name : [],
+  )
+
+/** Whether a file of a writable path counts as missing, although it exists. */
+export const isOmitted = ({ fileName, tracked, omitted }: DataSource, name: string): boolean =>
+  fileName ? Boolean(tracked?.some(({ isCheckedOut }) => !isCheckedOut)) : Boolean(omitted?.has(name))
 
 /** Whether a relative path is in a part, which is "" for the whole source. */
 export const isBelow = (name: string, part: string): boolean => part === '' || isWithin(name, part)

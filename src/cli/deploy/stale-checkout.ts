@@ -6,22 +6,20 @@ import { variableDigest } from '../../common/rules/variable-digest.js'
 import { Exit } from '../command.js'
 import { StackBusy } from '../stack/deployment.js'
 import { gitState } from './git.js'
-import { commitTime, isAncestor, isShallow } from './git-history.js'
+import { commitTime, isAncestor, isDescendant, isShallow } from './git-history.js'
+import type { LocalCheckout } from './local-checkout.js'
 
 const SHORT_COMMIT_LENGTH = 12
 /** The variables that differ between checkouts, and only lead to their local paths. */
 const PATH_VARIABLES = ['PWD', 'HOME']
 
-/** A checkout's directory, and its commit if it has one. */
-export interface LocalCommit extends Partial<Pick<ManifestJson, 'GitCommit'>> {
-  readonly directory: string
-}
+type LocalCommit = Pick<LocalCheckout, 'directory' | 'GitCommit'>
 
 /** Something that another checkout has deployed, and that this one lacks or may lack. */
 export interface MissingCommit {
   /** The plan's line. */
   readonly line: string
-  /** `uncommitted`: only changes beside the commit are missing. `later`: it has a later date than this checkout's commit. */
+  /** `uncommitted`: only changes beside the commit are missing. `later`: it follows this checkout's commit, or has a later date. */
   readonly kind: 'uncommitted' | 'other' | 'later'
   /** Its short ID. */
   readonly commit: string
@@ -39,7 +37,9 @@ export function findMissingCommits(
       return { commit, kind: 'other', line: `${subject}, and git finds no commit here to compare it with` }
     if (isAncestor(directory, Commit))
       return IsDirty ? { commit, kind: 'uncommitted', line: `${subject}, with changes that were not committed` } : []
-    const isLater = (CommitTime || commitTime(directory, Commit)) > commitTime(directory, GitCommit)
+    const isLater =
+      isDescendant(directory, Commit) ||
+      (CommitTime || commitTime(directory, Commit)) > commitTime(directory, GitCommit)
     const place = isShallow(directory) ? 'this shallow clone' : 'the history of this checkout'
     return { commit, kind: isLater ? 'later' : 'other', line: `${subject}, and not in ${place}` }
   })

@@ -32,7 +32,7 @@ export function storedEnvLines(context: Context, env: StackEnvJson, used: readon
         `${shown} and the cluster have different values of ${variableList(others)}. To deploy the cluster's, leave out that file. To deploy the file's, store them first: shoal env import ${shown}`,
       )
   }
-  const overridden = used.filter((name) => differs(name, process.env[name]))
+  const overridden = used.filter((name) => differs(name, context.projectFiles().lookup(name)))
   if (overridden.length > 0) lines.push(`  The shell overrides ${variableList(overridden)} in the Compose files`)
   return lines
 }

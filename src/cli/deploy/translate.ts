@@ -1,5 +1,5 @@
 import type { NodeJson } from '../../common/api/node.js'
-import type { ProjectImageJson, ProjectRecordJson } from '../../common/api/project.js'
+import type { ProjectRecordJson } from '../../common/api/project.js'
 import type { Project } from '../../compose/index.js'
 import { imageOf, selectServices } from '../../compose/index.js'
 import type { Existing } from '../../compose/stack/index.js'
@@ -14,7 +14,7 @@ import { type Api, ApiError } from '../api.js'
 import { fetchExisting, type StackDeploy } from '../stack/deploy.js'
 import { withSeccompProfiles } from '../stack/project.js'
 import { fetchVolumesOfImage } from './image-volumes.js'
-import { prepareImages } from './images.js'
+import { type PreparedImages, prepareImages } from './images.js'
 import { type RestrictedPort, restrictedPortLines } from './port-defaults.js'
 import { choosePorts } from './ports.js'
 import { withPrivateKeys } from './private-keys.js'
@@ -27,12 +27,7 @@ export async function buildAndTranslate(
   declared: Project,
   record: ProjectRecordJson | null,
   select: (translated: Project) => Project,
-): Promise<
-  Translation & {
-    readonly builtImages: readonly ProjectImageJson[]
-    readonly restrictedPorts: readonly RestrictedPort[]
-  }
-> {
+): Promise<Translation & PreparedImages & { readonly restrictedPorts: readonly RestrictedPort[] }> {
   const { api, images, flags } = run
   const input = withStorableFiles(withSeccompProfiles(declared))
   checkConfigsForKeys(input)
@@ -43,15 +38,15 @@ export async function buildAndTranslate(
   const names = Object.keys(declared.services).filter((name) => serviceKey(declared, name) in checked.services)
   const ports = await choosePorts(run, input, { names, deployed: existing.services.map(({ Spec }) => Spec) })
   const own = selectServices(declared, names, false)
-  const { lines: imageLines, builtImages } = await prepareImages(run, own, existing, record)
+  const prepared = await prepareImages(run, own, existing, record)
   await images.resolveAll(checked, existing.services)
   if (flags.requiresDigests) images.requireResolved(checked, flags.pull ? '--pull' : undefined)
   const imageVolumes = await inheritedVolumes(run, selectServices(declared, names), volumesFromSources(declared))
   const { project, lines } = translateProject(ports.project, { ...swarm, imageVolumes })
-  const allLines = [...imageLines, ...restrictedPortLines(ports.restricted), ...lines]
+  const allLines = [...prepared.lines, ...restrictedPortLines(ports.restricted), ...lines]
   const findUser = serviceUsers(run, project, images, 'its new private keys get the mode 444')
   const withKeys = await withPrivateKeys(project, { declared, deployed: existing.services, names, findUser })
-  return { project: withKeys, lines: allLines, builtImages, restrictedPorts: ports.restricted }
+  return { ...prepared, project: withKeys, lines: allLines, restrictedPorts: ports.restricted }
 }
 
 async function swarmFacts(api: Api, p: Project, { networks }: Existing): Promise<SwarmFacts> {

@@ -11,7 +11,7 @@ import { nameList } from '../polling.js'
 import { resolveSource } from './local-source.js'
 import type { ScannedMounts } from './mounts.js'
 import { keptParts } from './replaced-paths.js'
-import { isBelow, isTextFile, type SourcePart, shownPart, typeAt } from './source-parts.js'
+import { isBelow, isOmitted, isTextFile, type SourcePart, shownPart, typeAt } from './source-parts.js'
 
 const command = (flag: string, values: readonly string[]): string =>
   `"shoal protect ${[...new Set(values)].map((value) => `${flag} ${shellWord(value)}`).join(' ')}"`
@@ -36,7 +36,12 @@ export function checkUnsentFiles({ classified, sources }: ScannedMounts, { Paths
     for (const file of UnsentFiles) {
       const name = source.fileName ? '' : file
       const isDeleted = !typeAt(root, name)
-      if (isPlaceholder(name) || isKept(name) || !(isDeleted || localOnly.has(file) || isTextFile(join(root, name))))
+      if (
+        isPlaceholder(name) ||
+        isKept(name) ||
+        isOmitted(source, name) ||
+        !(isDeleted || localOnly.has(file) || isTextFile(join(root, name)))
+      )
         continue
       // A deploy deletes a file only in a followed directory that exists here.
       const followed = isDeleted ? (parentsOf(name).findLast((parent) => typeAt(root, parent)) ?? '') : name

@@ -22,7 +22,8 @@ async function dryRun(keys: string, { isDeployed = true, build = undefined as bo
   const spec = serviceSpec(project, 'a', () => ({ id: '', name: '' }))
   const old = { Spec: { ...spec, TaskTemplate: { ContainerSpec: { Image: 'old' } } } } as Service
   const images = new ImageResolver(api, 'always', () => {})
-  const run = { api, images, flags: { dryRun: true, build } } as StackDeploy
+  const context = { leftOutFiles: [], projectFiles: () => project } as unknown
+  const run = { api, context, images, flags: { dryRun: true, build } } as StackDeploy
   const { lines } = await prepareImages(
     run,
     project,

@@ -12,7 +12,7 @@ const LARGE_FILE_BYTES = 100_000
 /** How many checkouts a record keeps for each path. */
 const ORIGINS_MAX = 5
 const SHRUNK = 'has lost most of its bytes here'
-const INCOMPLETE = 'is incomplete here, as in a sparse checkout or without a submodule'
+const INCOMPLETE = 'is incomplete here, as in a sparse checkout or without a submodule or LFS objects'
 
 /** What is known about the files of a path that were sent, and that the checkout lacks. */
 export interface MissingFiles {
@@ -70,9 +70,9 @@ const withOrigin = ({ Origin }: CheckoutJson, earlier: readonly string[]): strin
 export function absenceOf(local: LocalPathJson, sent: SentContents): string | null {
   if (sent.isTracked) return null
   if (!local.Exists) return 'is missing here'
-  if (local.FileName !== '') return null
-  if (local.FileCount === 0 && sent.fileCount > 0) return 'has only placeholders here'
+  if (local.FileName !== '') return sent.isIncomplete ? INCOMPLETE : null
   if (sent.isIncomplete) return INCOMPLETE
+  if (local.FileCount === 0 && sent.fileCount > 0) return 'has only placeholders here'
   if (sent.isOwn) return null
   const lostFiles = sent.fileCount - local.FileCount
   const lostBytes = sent.sizeBytes - local.SizeBytes

@@ -4,11 +4,12 @@ import { STACK_BUSY } from '../../../common/api/deployment.js'
 import type { CheckoutJson, DeployedCommit, VariableChange } from '../../../common/api/project-plan.js'
 import { conflict } from '../../../common/index.js'
 import { isVariableDigest } from '../../../common/rules/variable-digest.js'
-import { hasRollback } from '../../objects/index.js'
+import { hasRollback, managersSupport } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import { deployerText } from '../stacks/deployer-text.js'
 import { runningDeployment } from '../stacks/steps.js'
 import type { ProjectPlan } from './plan.js'
+import { checkUntrackedFiles, recordedCheckout } from './recorded-checkout.js'
 
 interface Input {
   readonly view: ReadView
@@ -23,11 +24,13 @@ export function withCheckoutChanges(input: Input, plan: ProjectPlan): ProjectPla
   const json = {
     ...plan.json,
     RecordsCheckout: true,
+    RecordsLocalFiles: managersSupport(view, 'local-files'),
     DeployedCommits: deployedCommits(input),
     ChangedVariables: last ? changedVariables(last, checkout) : [],
   }
   const manifest = plan.deployment?.manifest
   if (!manifest) return { ...plan, json }
+  if (last) checkUntrackedFiles(last, checkout)
   const digests = new Map([
     // A deploy of some services, or without a profile, keeps the variables of the others.
     ...(last?.variables ?? []).map(({ name, valueDigest }) => [name, valueDigest] as const),
@@ -35,6 +38,7 @@ export function withCheckoutChanges(input: Input, plan: ProjectPlan): ProjectPla
   ])
   const recorded = {
     ...manifest,
+    checkout: json.RecordsLocalFiles ? recordedCheckout(checkout, last) : null,
     gitCommitTime: checkout.CommitTime ?? 0,
     deployedBy: manifest.gitCommit && deployerText(view, request.caller?.user ?? '', request.client),
     variables: manifest.variables.map((variable) => ({ ...variable, valueDigest: digests.get(variable.name) ?? '' })),
@@ -42,13 +46,17 @@ export function withCheckoutChanges(input: Input, plan: ProjectPlan): ProjectPla
   return { ...plan, json, deployment: { ...plan.deployment!, manifest: recorded } }
 }
 
-/** Returns the commit that runs and the one that is being deployed, unless they are from this checkout. */
+/**
+ * Returns the commit that runs and the one that is being deployed. Those of this checkout count only in CI, where the jobs of
+ * many commits can share a directory.
+ */
 function deployedCommits({ view, request: { stack }, checkout }: Input): DeployedCommit[] {
   const record = view.get('projectRecord', stack)
   const running = runningDeployment(view, stack)
   const isNew = running && !hasRollback(running) && !running.project?.isAmendment
   const describe = (manifest: ProjectManifest | null | undefined, IsInProgress: boolean): DeployedCommit[] => {
-    if (!manifest?.gitCommit || (checkout.Origin && manifest.origins.at(-1) === checkout.Origin)) return []
+    const isOwn = checkout.Origin && manifest?.origins.at(-1) === checkout.Origin
+    if (!manifest?.gitCommit || (isOwn && !checkout.IsCiJob)) return []
     const { gitCommit: Commit, gitDirty: IsDirty, gitCommitTime: CommitTime, deployedBy } = manifest
     const User = deployedBy || ((IsInProgress ? running : record)?.author ?? '')
     return [{ Commit, IsDirty, CommitTime, User, IsInProgress }]

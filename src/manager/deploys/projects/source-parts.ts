@@ -56,16 +56,18 @@ export function selectParts(
   if (local.Replaces || (isWhole && !isEmptying)) return []
   const absent = local.Followed.filter((followed) => {
     const sent = {
-      ...{ sizeBytes: followed.SentBytes, fileCount: followed.SentCount },
+      sizeBytes: followed.SentBytes,
+      fileCount: followed.SentCount,
+      isOwn: missing.isOwn || Boolean(missing.isTracked),
       // Beside data, a followed path that is missing as a whole may have become a container's.
-      ...{ isOwn: missing.isOwn || Boolean(missing.isTracked), isTracked: Boolean(missing.isTracked) && !isData },
+      isTracked: Boolean(missing.isTracked) && !isData,
     }
     const absence = !context.checkout.AllowMissing.includes(followed.Path) && absenceOf(followed, sent)
     if (absence && sent.fileCount > 0 && !context.kept.some(({ Name }) => Name === followed.Path))
       keepPath(context, followed, absence)
     return absence
   })
-  const tracked = new Set(isData && missing.isTracked ? trackedChanges(context, local) : [])
+  const tracked = new Set(isData ? trackedChanges(context, local, missing) : [])
   const keepsMissing = missing.isIncomplete && !context.checkout.AllowMissing.includes(local.Path)
   const selected = local.Parts.filter((part) => {
     const { Name, Reason, Digest, SentDigest, IsRemoved } = part
@@ -104,9 +106,14 @@ function isAsLocal(context: PlanContext, local: CheckoutSource, { Name, Digest, 
  * Returns the changes of tracked files that a deploy sends beside data. Files may belong together, as those of a database do. So
  * no change is sent if a container has changed one of the edited files, and no deletion if it has changed one of the deleted.
  */
-function trackedChanges(context: PlanContext, local: CheckoutSource): CheckoutPart[] {
-  if (!local.HasFileList || !context.facts.parts.has(local.Volume)) return []
-  const all = local.Parts.filter((part) => part.Reason === 'changed' && isEdited(context, local, part))
+function trackedChanges(context: PlanContext, local: CheckoutSource, missing: MissingFiles): CheckoutPart[] {
+  const isListed = local.ListsTrackedFiles ? !missing.isIncomplete : missing.isTracked && local.HasFileList
+  if (!isListed || !context.facts.parts.has(local.Volume)) return []
+  // In a directory that also has untracked files, a missing file may be one of those.
+  const knowsDeletions = missing.isTracked || missing.isOwn
+  const all = local.Parts.filter(
+    (part) => part.Reason === 'changed' && (knowsDeletions || !part.IsRemoved) && isEdited(context, local, part),
+  )
   const conflicts = all.filter((part) => !isAsSent(context, local, part) && !isAsLocal(context, local, part))
   if (conflicts.some(({ IsRemoved }) => !IsRemoved)) return []
   const sent = conflicts.length > 0 ? all.filter(({ IsRemoved }) => !IsRemoved) : all
@@ -211,7 +218,7 @@ export function unsentFiles(
 export function conflictWarning(context: PlanContext, local: CheckoutSource): string | null {
   if (local.Followed.some(({ Name }) => Name === '')) return null
   const changed = changedFiles(context, local)
-  if (local.HasFileList && changed.length === 0) {
+  if ((local.HasFileList || local.ListsTrackedFiles) && changed.length === 0) {
     const missing = missingFiles(context, local)
     return missing.length > 0 ? `this checkout lacks ${namesText(local, missing)}, so the cluster keeps its own` : null
   }

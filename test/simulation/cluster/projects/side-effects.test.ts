@@ -48,11 +48,8 @@ testOn('m1', 'a data store keeps its image, and no edit upgrades data that canno
 
   publish('c')
   edit('2')
-  t.regex(
-    await refusal(t, project, 'deploy'),
-    /give shop_app another image .* --pull .*pull_policy: always.*protect --updates notify"$/m,
-  )
-  t.is(releases(), 'abb')
+  t.regex(await project.succeed('deploy'), /WARNING: .* stays in shop_app, shop_web, .*pull_policy: always.* --pull$/m)
+  t.deepEqual([releases(), task(sim, 'web').env.includes('title=2')], ['abb', true])
   await project.succeed('deploy --pull')
   t.is(releases(), 'ccc')
 
@@ -75,7 +72,7 @@ testOn('m1', 'a data store keeps its image, and no edit upgrades data that canno
 
 testOn(
   'm1',
-  'a service that uses a data store keeps its image beside a new one, or the deploy refuses',
+  'a service that uses a data store keeps its image beside other changes',
   async (t, sim) => {
     const [THIRD, PROXY] = ['third:latest', 'proxy:2'].map((name) => REPOSITORY.replace(/[^/]+$/, name)) as [
       string,
@@ -103,10 +100,10 @@ testOn(
     await project.succeed('deploy')
     publish('b')
     edit({ environment: { SENDER: 'b' } })
-    t.regex(await refusal(t, project, 'deploy'), /give shop_app another image of \S+third:latest,/)
+    const kept = /^WARNING: \S+third:latest is now \w{12}, and \w{12} stays in shop_app, shop_worker, since/m
+    t.regex(await project.succeed('deploy'), kept)
 
     const byVariable = { environment: { DATABASE_URL: 'postgres://db/app' } }
-    const kept = /^Image \S+third:latest: --pull would deploy \w{12}, and \w{12} stays in shop_app, shop_worker, since/m
     edit({ image: `${REPOSITORY}:2` }, { ...byVariable, depends_on: ['db'] })
     t.regex(await project.succeed('deploy'), kept)
     t.is(releases(), 'aab')
@@ -117,12 +114,59 @@ testOn(
     t.deepEqual([releases(), task(sim, 'web').files.read('/code')], ['aab', '2'])
 
     edit({ image: undefined, build: '.', environment: { SENDER: 'c' } }, byVariable)
-    t.regex(await refusal(t, project, 'deploy'), /give shop_app another image/, 'nothing is built')
+    t.regex(await project.succeed('deploy'), kept, 'nothing is built')
     edit({ image: undefined, build: '.', environment: { SENDER: 'c' } }, { ...byVariable, pull_policy: 'always' })
     await project.succeed('deploy')
     t.is(releases(), 'bbb')
   },
 )
+
+testOn('m1', "the team's own image follows its tag, and a failed lookup hides no release", async (t, sim) => {
+  const OWN = REPOSITORY.replace(/[^/]+$/, 'own:latest')
+  const project = new Checkout(sim, 'shop')
+  const edit = (title: string, app: object = {}): void =>
+    project.write(
+      file({ app: { ...SERVER, image: OWN, volumes: ['data:/data'], ...app }, web: { ...SERVER, environment: { title } } }),
+    )
+  const publish = (release: string): unknown => sim.registry.publish(OWN, { files: { '/release': release } })
+  publish('1')
+  edit('1')
+  await project.succeed('deploy')
+
+  sim.registry.failure = new Error('the registry is down')
+  t.regex(await refusal(t, project, 'deploy'), /failed to look up \S+own:latest.*--resolve-image changed/s)
+  await project.succeed('deploy --resolve-image changed')
+  edit('2')
+  t.regex(await project.succeed('deploy'), /the old image stays/)
+  edit('3', { pull_policy: 'always' })
+  t.regex(await refusal(t, project, 'deploy'), /failed to look up \S+own:latest/)
+
+  sim.registry.failure = null
+  publish('2')
+  edit('3')
+  project.write({ 'compose.shoal.yaml': 'x-shoal: { migrations: { app: db } }' })
+  await project.succeed('deploy')
+  t.is(task(sim, 'app').files.read('/release'), '2')
+})
+
+testOn('m1', 'a deploy warns when it replaces an image that was built by hand', async (t, sim) => {
+  const project = new Checkout(sim, 'shop', {
+    ...file({ web: { restart: 'always', build: '.' } }),
+    Dockerfile: `FROM ${APP}\nCOPY code /code`,
+  })
+  const buildByHand = async (code: string): Promise<void> => {
+    project.write({ code })
+    await project.succeed('compose build')
+    project.write({ code: '1' })
+  }
+  await buildByHand('1')
+  t.notRegex(await project.succeed('deploy'), /WARNING/)
+  await buildByHand('2')
+  t.regex(await project.succeed('deploy'), /WARNING: the deploy replaces the image shop-web, .*--no-build/)
+  await buildByHand('3')
+  await project.succeed('deploy --no-build')
+  t.is(task(sim, 'web').files.read('/code'), '3')
+})
 
 testOn('m1', 'an image that the stack has built is built again, although a registry has its name', async (t, sim) => {
   const image = REPOSITORY.replace(/[^/]+$/, 'own:latest')

@@ -217,12 +217,16 @@ testOn('m1', "a sealed copy from a new clone gets git's deletions, and runs a to
   }
   const files = { 'compose.yaml': JSON.stringify({ name: 'shop', services }), 'site/a': '1', 'site/debug': '1' }
   const repository = new Repository(sim, '', files)
-  repository.commit({ 'compose.shoal.yaml': 'x-shoal: { volume_labels: { shoal.size: 256M } }' })
+  repository.commit({ 'compose.shoal.yaml': 'x-shoal: { volume_labels: { shoal.size: 256M, shoal.restore-points: 1d } }' })
   await repository.laptop.succeed('deploy')
   repository.commit({ 'site/a': '2' }, 'site/debug')
   const clone = repository.clone()
   await clone.succeed('deploy -p staging --copy-of shop')
   t.deepEqual(sim.containers('staging_web')[0]!.files.list('/www'), ['a'])
+
+  await clone.succeed('deploy --no-rehearse')
+  await clone.succeed('volume restore --point latest --into staging_data.group shop_data.group')
+  t.regex((await clone.run('volume restore --point latest shop_data.group')).stderr, /confirm, or use --force/)
 
   t.regex((await clone.run('compose run tool')).stderr, /add --yes/)
   const command = clone.start('compose -p staging run tool')
@@ -242,6 +246,8 @@ testOn('m1', 'without git, a binary file that has changed only here is refused a
   const other = new Checkout(sim, 'bob/shop', { ...composeFile('./site:/www'), ...files })
   utimesSync(`${other.directory}/site/video`, 1, 1)
   await other.succeed('deploy')
+  other.write({ 'site/video': `1${video.slice(1)}` })
+  t.regex((await other.run('deploy')).stderr, /would not send your changes of .\/site\/video,/)
 
   const caches = Object.fromEntries(Array.from({ length: 120 }, (_, i) => [`site/${i}.pyc`, '\0']))
   project.write({ ...caches, 'site/prices.pdf': '\0new' })
