@@ -1,10 +1,9 @@
 // Describes a checkout for the leader's plan (docs/internals/projects.md, "The plan").
 
 import { resolve } from 'node:path'
-import type { CheckoutJson } from '../../common/api/project-plan.js'
+import type { CheckoutJson, CheckoutSource } from '../../common/api/project-plan.js'
 import { SHOAL_FILE } from '../../common/rules/project-labels.js'
 import { addManagerCommand } from '../add-manager-command.js'
-import type { Context } from '../compose/context.js'
 import { socketOf } from '../dial.js'
 import type { DeployContext } from './contract.js'
 import { findPath, findSource } from './data.js'
@@ -12,6 +11,7 @@ import type { Definition } from './definition.js'
 import { describeDeletions } from './deletions.js'
 import { declaredNames } from './manifest.js'
 import { describeMounts, type ScannedMounts } from './mounts.js'
+import { namesPath } from './named-paths.js'
 
 /** Describes this machine's files and the flags for the leader's plan. */
 export async function checkoutOf(
@@ -32,9 +32,12 @@ export async function checkoutOf(
   const volumeName = (given: string): string =>
     Object.values(project.volumes).find(({ name }) => name === given)?.name ??
     project.volumes[findSource(project, sources, '--take-over', given).volumeKey]!.name!
+  const described = describeMounts(mounts, declaredNames(definition.project))
   return {
     ...definition.checkout,
-    ...describeMounts(mounts, declaredNames(definition.project)),
+    ...described,
+    // A manager of 0.9.0 refuses the field.
+    Sources: definition.record?.Checkout ? described.Sources : described.Sources.map(withoutTrackedList),
     ...(await describeDeletions(deploy, definition, mounts)),
     Directory: project.directory,
     NodeID: '',
@@ -49,8 +52,4 @@ export async function checkoutOf(
   }
 }
 
-/** Whether a value of a flag names this absolute path, relative to the working directory or to the project. */
-export const namesPath = (context: Context, values: readonly string[] | undefined, path: string): boolean =>
-  (values ?? []).some((given) =>
-    [resolve(context.workingDirectory, given), resolve(context.projectFiles().directory, given)].includes(path),
-  )
+const withoutTrackedList = ({ ListsTrackedFiles: _, ...source }: CheckoutSource): CheckoutSource => source

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
 import type { ManifestJson, ProjectRecordJson } from '../../common/api/project.js'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
+import type { StackEnvJson } from '../../common/api/stack-env.js'
 import { type Project, selectServices, withoutComments, withoutUnused } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
@@ -15,6 +16,7 @@ import { fetchDeployedStack } from './deployed-stack.js'
 import { deployedAnonymousVolumes } from './image-volumes.js'
 import { shoalFilePath } from './load.js'
 import { findLostVariables } from './lost-variables.js'
+import { namesPath } from './named-paths.js'
 import { omittedOfProject } from './omitted-services.js'
 import { type CopySettings, sealedProject, sealLines } from './sealed-project.js'
 import { checkSentEnvFile } from './sent-env-file.js'
@@ -22,11 +24,10 @@ import { storedEnvLines } from './stored-env.js'
 import { withTestService } from './test-service.js'
 
 /** A project, and what the leader compares with its last deploy. */
-export interface Definition {
+export interface Definition extends StoredState {
   /** The settings of a sealed copy, and the lines that tell the user what the copy leaves out of `project`. */
   readonly copy?: { readonly settings: CopySettings; readonly lines: readonly string[] }
   readonly project: Project
-  readonly record: ProjectRecordJson | null
   /** The variables of the last deploy's shell that are unset now, with the services that use them without a default. */
   readonly lostVariables: ReadonlyMap<string, readonly string[]>
   /** The lines that tell the user of the stored variables. Empty if the project has none. */
@@ -44,17 +45,49 @@ const TEXT_BYTES_MAX = 64 * 1024
 /** A value that is valid as a text, a tag, a port and a number. */
 const ASSUMED_VALUE = '1'
 
+/** What the cluster stores about a project. */
+export interface StoredState {
+  readonly env: StackEnvJson
+  readonly record: ProjectRecordJson | null
+}
+
+/**
+ * Fetches a project's record, and its variables, with which the context reads the project from now on. If the managers do not
+ * answer, a mistake in the files is reported first.
+ */
+export async function fetchStoredState(
+  context: Context,
+  fetchRecord: (name: string) => Promise<ProjectRecordJson | null>,
+  { services = [], copyOf }: DataFlags = {},
+): Promise<StoredState> {
+  const load = (): unknown => {
+    context.findPathsBehindLink()
+    return read(context, () => {}, localShoalFile(context), services)
+  }
+  const env = await useStoredEnv(context, load, copyOf)
+  context.findPathsBehindLink()
+  const record = await fetchRecord(context.projectName()).catch((error: unknown) => {
+    load()
+    throw error
+  })
+  return { env, record }
+}
+
+function localShoalFile(context: Context): { readonly path: string; readonly text: null } | null {
+  const path = shoalFilePath(context)
+  return existsSync(path) ? { path, text: null } : null
+}
+
 /**
  * Reads a project, with the named services enabled. If the checkout lacks the compose.shoal.yaml of the last deploy, that of the record
  * is read.
  */
 export async function loadDefinition(
   context: Context,
-  fetchRecord: (name: string) => Promise<ProjectRecordJson | null>,
-  isAllowedMissing: (path: string) => boolean,
+  stored: StoredState,
   flags: DataFlags = {},
 ): Promise<Definition> {
-  const loaded = await loadFiles(context, fetchRecord, isAllowedMissing, flags)
+  const loaded = loadFiles(context, stored, flags)
   const settings = copySettings(loaded.project, loaded.record?.Copy ?? null, flags)
   if (!settings) return loaded
   const omitted = await findOmitted(context, loaded.project, settings)
@@ -77,25 +110,18 @@ async function findOmitted(context: Context, project: Project, copy: CopySetting
   )
 }
 
-async function loadFiles(
+function loadFiles(
   context: Context,
-  fetchRecord: (name: string) => Promise<ProjectRecordJson | null>,
-  isAllowedMissing: (path: string) => boolean,
-  { services = [], copyOf }: DataFlags,
-): Promise<Definition> {
+  { env, record }: StoredState,
+  { services = [], allowMissing }: DataFlags,
+): Definition {
   const warn = once(context.warn)
-  const localShoalFile = (): { path: string; text: null } | null => {
-    context.findPathsBehindLink()
-    const path = shoalFilePath(context)
-    return existsSync(path) ? { path, text: null } : null
-  }
-  const env = await useStoredEnv(context, () => read(context, warn, localShoalFile(), services), copyOf)
-  const present = localShoalFile()
+  const present = localShoalFile(context)
   const found = read(context, warn, present, services)
-  const record = await fetchRecord(found.project.name)
   const { ShoalFile = '', ShoalFileText: text = null } = record?.Manifest ?? {}
   const kept = resolve(found.project.directory, ShoalFile)
-  const shoalFile = found.manifest.ShoalFile || text === null || isAllowedMissing(kept) ? present : { path: kept, text }
+  const shoalFile =
+    found.manifest.ShoalFile || text === null || namesPath(context, allowMissing, kept) ? present : { path: kept, text }
   const files = shoalFile === present ? found : read(context, warn, shoalFile, services)
   const lostVariables = findLostVariables(
     files,
@@ -110,12 +136,12 @@ async function loadFiles(
   const used = files.usedVariables
   if (env.Version > 0)
     checkSentEnvFile(context, env, services.length > 0 ? selectServices(files.project, services) : files.project)
-  // An older manager refuses the field, and has no stored variables.
   const checkout = { ...files.checkout, ...(env.Version > 0 && { EnvVersion: env.Version }) }
   return {
     project: files.project,
     manifest,
     checkout,
+    env,
     record,
     lostVariables,
     envLines: storedEnvLines(context, env, used),
@@ -130,7 +156,9 @@ function read(
   services: readonly string[],
   assumed?: string,
 ): Pick<Definition, 'project' | 'manifest' | 'checkout'> & { readonly usedVariables: readonly string[] } {
-  const { files: given, envFiles, directory, lookup } = context.projectFiles()
+  const { files: given, envFiles, directory, lookup, repeatsDotEnv } = context.projectFiles()
+  const isFromShell = (name: string): boolean =>
+    process.env[name] !== undefined && !(context.hasStoredVariables && repeatsDotEnv(name))
   const files = shoalFile && given.length > 0 ? [...given.filter((f) => f !== shoalFile.path), shoalFile.path] : given
   const contents = new Map<string, Uint8Array | null>()
   const variables = new Map<string, string | undefined>()
@@ -166,9 +194,7 @@ function read(
       EnvFiles: envFiles.map(shown),
       OtherFiles: others.filter((path) => contents.get(path)).map(shown),
       // An empty variable has no value that a later deploy could lose.
-      Variables: names
-        .filter((name) => variables.get(name))
-        .map((Name) => ({ Name, IsFromFile: process.env[Name] === undefined })),
+      Variables: names.filter((name) => variables.get(name)).map((Name) => ({ Name, IsFromFile: !isFromShell(Name) })),
       ShoalFile: shoalFile ? shown(shoalFile.path) : '',
       ShoalFileText: shoalFile && storableText(contents.get(shoalFile.path), shoalFile.path),
     },

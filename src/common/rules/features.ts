@@ -9,6 +9,7 @@ const THIS_RELEASE = '0.10.0'
 const SINCE_0_10_0 = [
   'automatic-rollback', // the rollback of a project's release after its deploy has succeeded
   'gateway-site-options', // the routes' headers, rate limits, compression, redirects to URLs, stacks and maintenance mode
+  'local-files', // a project's root commits, and the files and profiles that only its last checkout has
   'raft-format-6', // format 6 of the Raft log
   'verified-updates', // the pages that an update has to answer, and the tasks that get no connections until then
 ] as const

@@ -26,6 +26,16 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     what: "the gateway's headers, redirects, rate limits and maintenance mode",
     isInUse: usesSiteOptions,
   },
+  {
+    feature: 'local-files',
+    what: "what the projects' records have about their repositories and local files",
+    isInUse: (view) => view.list('projectRecord').some(({ manifest }) => manifest?.checkout),
+  },
+  {
+    feature: 'automatic-rollback',
+    what: "the record of a project's automatic rollback",
+    isInUse: (view) => view.list('projectRecord').some(({ automaticRollback }) => automaticRollback),
+  },
 ]
 
 /**

@@ -1,6 +1,6 @@
 // Compares a stack's stored variables with those of a deploy. Only names leave this file. Pure.
-import { hash } from 'node:crypto'
 import { DeployedEnv, type EnvEntry, type ProjectManifest, type ServiceSpec, type StackEnv } from '#proto'
+import { isVariableDigest, variableDigest } from '../../../common/rules/variable-digest.js'
 import type { ReadView } from '../../store/index.js'
 import { projectRecord } from '../projects/record.js'
 import { servicesOf } from '../stacks/steps.js'
@@ -11,15 +11,11 @@ export interface Deployed {
   readonly services: readonly ServiceSpec[]
 }
 
-const DIGEST_LENGTH = 16
-
 /** The store's objects are frozen, and the status compares them at each evaluation. */
 const digests = new WeakMap<EnvEntry, string>()
 
 const digestOf = (entry: EnvEntry): string =>
-  digests.getOrInsertComputed(entry, ({ name, value }) =>
-    hash('sha256', `${name}=${value}`, 'base64url').slice(0, DIGEST_LENGTH),
-  )
+  digests.getOrInsertComputed(entry, ({ name, value }) => variableDigest(name, value))
 
 /** Describes the variables for the manifest of a deploy. `mixed` are those of which other services keep another value. */
 export function deployedEnv({ variables }: StackEnv, mixed: readonly string[]): DeployedEnv {
@@ -68,8 +64,26 @@ export function unconfirmedNames(view: ReadView, entries: readonly EnvEntry[], d
   return entries.flatMap((entry) => (isConfirmed(entry) ? [] : entry.name))
 }
 
+/** Returns the variables that a deploy without stored variables has used with another value, or is not seen to have used with this one. */
+export function undeployedNames(view: ReadView, entries: readonly EnvEntry[], deployed: Deployed): string[] {
+  const { variables = [], checkout } = deployed.manifest ?? {}
+  const interpolated = new Map(variables.map(({ name, valueDigest }) => [name, valueDigest]))
+  const inEnvFile = new Map(checkout?.envFileDigests.map(({ name, digest }) => [name, digest]))
+  const passed = environmentNames(deployed)
+  const unconfirmed = new Set(deployed.services.length > 0 ? unconfirmedNames(view, entries, deployed) : [])
+  const differs = (entry: EnvEntry): boolean => {
+    const { name } = entry
+    if (!interpolated.has(name) && !passed.has(name)) return false
+    const digest = interpolated.get(name)
+    if (isVariableDigest(digest)) return digest !== digestOf(entry)
+    // A service's own `environment` may replace a value of its `env_file`.
+    return unconfirmed.has(name) && inEnvFile.get(name) !== digestOf(entry)
+  }
+  return entries.filter(differs).map(({ name }) => name)
+}
+
 /** Returns the names in the environments of the services. */
-export const environmentNames = ({ services }: Deployed): Set<string> =>
+const environmentNames = ({ services }: Deployed): Set<string> =>
   new Set(services.flatMap(environmentOf).map((entry) => entry.split('=', 1)[0]!))
 
 const environmentOf = ({ task }: ServiceSpec): readonly string[] => task?.container?.env ?? []

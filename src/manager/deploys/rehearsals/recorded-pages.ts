@@ -5,6 +5,7 @@ import { ShoalError } from '../../../common/index.js'
 import { ASSETS_LABEL } from '../../../common/rules/page-assets.js'
 import { NO_RESPONSE } from '../../../common/rules/startup.js'
 import { storedDomainLabels } from '../../gateway/labels.js'
+import { withoutRedirectedPaths } from '../../gateway/redirect-checks.js'
 import { byCreation, isDirty, isReady } from '../../objects/index.js'
 import { canReportEnd } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
@@ -114,7 +115,7 @@ async function recordRoute(modules: CheckModules, input: RouteInput): Promise<Re
   const task = readyTask(view, service)
   if (!task) return tasksNamed(view, service).some(isReady) ? { gap: 'node' } : {}
   const host = visitedHost(route, reports) ?? route.check.Host
-  const candidates = productionPages(route, hasAccessRules(spec) ? [] : reports, host)
+  const candidates = productionPages(route, hasAccessRules(spec) ? [] : withoutRedirectedPaths(reports, [spec]), host)
   const check = { ...(present ?? route).check, Host: host, AsVisitor: true }
   const allRoutes = allRoutesWith(view, [spec])
   const requests = { service, task: () => task, route: keyOf(route), pages: candidates, check, allRoutes }
