@@ -27,7 +27,13 @@ import { nodeJson } from './convert/swarm.js'
 import { protectionJson } from './convert/volume-protection.js'
 
 /** The kinds of problems whose subject has the name of a stack. */
-const STACK_PROBLEM_KINDS = ['copy_incomplete', 'data_release_mismatch', 'env_pending', 'release_rolled_back', 'stack_in_maintenance']
+const STACK_PROBLEM_KINDS = [
+  'copy_incomplete',
+  'data_release_mismatch',
+  'env_pending',
+  'release_rolled_back',
+  'stack_in_maintenance',
+]
 
 const EMPTY = { Nodes: [], Services: [], RunningTasks: {} } as const
 
@@ -40,8 +46,7 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
   )
   const isOfStack = (p: Problem): boolean =>
     concerns(p, services) ||
-    (STACK_PROBLEM_KINDS.includes(p.kind) &&
-      p.subject.name === stack) ||
+    (STACK_PROBLEM_KINDS.includes(p.kind) && p.subject.name === stack) ||
     (p.subject.type === 'volume' && volumes.some(({ name }) => name === p.subject.name))
   const problems =
     stack && status.isCurrent ? [...status.problems, ...(status.copyProblems ?? [])].filter(isOfStack) : status.problems

@@ -182,7 +182,7 @@ export async function describeParts(
     Parts: [...[...parts.values()].slice(0, requested), ...others.filter(isListed), ...limited],
     Followed,
     HasFileList: Boolean(sent?.IsComplete) && !listsTrackedFiles && (all !== null || !mayHaveOtherChanges),
-    ...(listsTrackedFiles && all !== null && isData && { ListsTrackedFiles: true }),
+    ...(listsTrackedFiles && all !== null && isData ? { ListsTrackedFiles: true } : {}),
     hasAllTextFiles: !mayHaveOtherChanges || (all !== null && texts.size <= CHANGES_MAX),
   }
 }

@@ -3,8 +3,8 @@
 
 import { conflict } from '../../common/index.js'
 import { type FeatureName, versionNeededFor } from '../../common/rules/features.js'
-import { isDeploying } from '../objects/stack.js'
 import { usesSiteOptions } from '../objects/gateway.js'
+import { isDeploying } from '../objects/stack.js'
 import type { ReadView } from '../objects/store-contract.js'
 
 interface StoredFeature {

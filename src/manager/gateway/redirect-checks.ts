@@ -52,6 +52,11 @@ export function withoutRedirectedPaths(reports: readonly RoutePaths[], specs: re
     const below = sources.filter((source) => source.startsWith(`${report.Route}/`))
     const isServed = ({ Path }: PathCount): boolean => !below.some((source) => isBelow(name + Path, source))
     const { Paths, ApiPaths, Pages } = report
-    return { ...report, Paths: Paths.filter(isServed), ApiPaths: ApiPaths.filter(isServed), ...(Pages && { Pages: Pages.filter(isServed) }) }
+    return {
+      ...report,
+      Paths: Paths.filter(isServed),
+      ApiPaths: ApiPaths.filter(isServed),
+      ...(Pages && { Pages: Pages.filter(isServed) }),
+    }
   })
 }

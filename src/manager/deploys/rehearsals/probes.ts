@@ -268,7 +268,8 @@ async function plannedRequests(
         return []
       }
       const pages =
-        compared?.filter((failure) => failure.route === route).map(comparedPage) ?? pagesToRequest(one, withoutRedirectedPaths(reports, specs))
+        compared?.filter((failure) => failure.route === route).map(comparedPage) ??
+        pagesToRequest(one, withoutRedirectedPaths(reports, specs))
       const check = { ...one.check, Host: visitedHost(one, reports) ?? one.check.Host }
       const task = () => tasksNamed(modules.store.view(), name).find(isRunning)
       return [{ service, name, task, route, pages, check, knownRootStatus, allRoutes }]
