@@ -96,6 +96,9 @@ export function visitedHost({ name, path }: RouteName, reports: readonly RoutePa
   return commonest(counts)[0]
 }
 
+/** Whether the path is one of API clients. */
+const isOfApi = ({ group }: Page): boolean => group.startsWith('/')
+
 /** Whether the page is the route's `shoal.domain.check`. */
 export const isCheck = ({ group }: Page): boolean => group === CHECK_GROUP
 
@@ -133,7 +136,11 @@ function commonest(entries: readonly PathCount[]): string[] {
 }
 
 /** Returns the page of a failure for the comparison with the present revision, where each 404 is recorded. */
-export const comparedPage = ({ path }: ProbeFailure): Page => ({ path, group: path, groupSize: 1 })
+export const comparedPage = (failure: ProbeFailure): Page => ({
+  path: failure.path,
+  group: isOfApi(failure) ? failure.path : `page ${failure.path}`,
+  groupSize: 1,
+})
 
 /** Whether a response with this status may name another URL. */
 export const isRedirect = (status = 0): boolean => status >= 300 && status < 400
@@ -150,6 +157,8 @@ export function failsPage(
   // A rate limit says nothing about the release.
   if (Failure === '' || Status === 429) return false
   if (Status === NO_RESPONSE) return IsClosed || !page.isSlow || isRoot(page) || isCheck(page)
+  // An API may refuse any request without its token or its body.
+  if (isOfApi(page) && (Status === 400 || Status === 403)) return false
   // With a check, the project has said how it is verified, and may have nothing at its root.
   if (isMissing(Status)) return !isRoot(page) || check.Path === ''
   return Status >= 500 || isCheck(page)

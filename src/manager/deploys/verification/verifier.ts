@@ -13,7 +13,7 @@ import {
 import { LOOPBACK_TEXT, loopbackText, PORT_TIMEOUT_MS } from '../../../common/rules/listening.js'
 import { isStartingUp, NO_RESPONSE, startupText } from '../../../common/rules/startup.js'
 import { HIDDEN_ERROR_MS, isUnverified } from '../../../common/rules/verification.js'
-import { usesGateway } from '../../objects/index.js'
+import { clusterMs, statusMs, usesGateway } from '../../objects/index.js'
 import { holdLimitMs, isHeldFor, judgesPages, runsDataStore } from '../../project-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import type { CheckModules } from '../rehearsals/domain-checks.js'
@@ -74,11 +74,11 @@ interface Failure {
   readonly isMinor?: boolean
 }
 
-/** One leader's verification of a deployment, or of its rollback. A new leader begins the waits again. */
+/** One leader's verification of a deployment, or of its rollback. A new leader begins the waits for errors again. */
 export class Verifier {
   readonly #abort = new AbortController()
   readonly #signal: AbortSignal
-  /** When each task's container was first seen, and when it first listened only on loopback, in monotonic ms. */
+  /** When each task's container has started, and when it first listened only on loopback, in monotonic ms. */
   readonly #startedMs = new Map<string, number>()
   readonly #loopbackMs = new Map<string, number>()
 
@@ -129,7 +129,9 @@ export class Verifier {
     const tasks = service ? unverifiedTasks(this.#view, deployment, service) : []
     const isForward = judgesPages(deployment)
     if (!service || tasks.length === 0 || (isForward && verification.error && !verification.keepsRelease)) return
-    for (const { id } of tasks) this.#startedMs.getOrInsert(id, this.modules.clock.monotonic())
+    const { clock, store } = this.modules
+    for (const task of tasks)
+      this.#startedMs.getOrInsert(task.id, clock.monotonic() - Math.max(0, clusterMs(store.now()) - statusMs(task)))
     const entry = verification.services.find((other) => other.name === name)!
     const hasDomain = usesGateway(service)
     const fronts = hasDomain ? [service] : this.#servicesWithReadyTask()

@@ -87,6 +87,8 @@ function verdictOf(answers: Answers): 'passed' | 'compared' | 'failed' {
 
 const VERDICTS: readonly [string, Answers, ReturnType<typeof verdictOf>][] = [
   ['asks for a login', { '/': [200, 302], '/a': [200, 401], '/v1/me': [401, 403] }, 'passed'],
+  ['forbids its pages', { '/a': [200, 403], '/b': [200, 403] }, 'failed'],
+  ['forbids private pages as before', { '/a': [403, 403], '/b': [403, 403] }, 'compared'],
   ['has no root any more', { '/': [200, 404] }, 'failed'],
   ['has never had a root', { '/': [404, 404] }, 'compared'],
   ['breaks one page', { '/a': [200, 200], '/b': [200, 500] }, 'failed'],
@@ -155,7 +157,13 @@ test('production gets its check, its root and the ten pages that browsers have o
 
 test('a wildcard is requested at the name that visitors use most, with the pages of that name', (t) => {
   const route = { ...ROUTE, name: '*.a.test' }
-  const report = (Host: string, ...paths: string[]) => ({ Route: '*.a.test', Paths: [], ApiPaths: [], Host, Pages: opened(...paths) })
+  const report = (Host: string, ...paths: string[]) => ({
+    Route: '*.a.test',
+    Paths: [],
+    ApiPaths: [],
+    Host,
+    Pages: opened(...paths),
+  })
   const reports = [report('x.a.test', '/x'), report('y.a.test', '/y', '/z')]
   const host = visitedHost(route, reports)!
   t.deepEqual([host, ...productionPages(route, reports, host).map(({ path }) => path)], ['y.a.test', '/', '/y', '/z'])
@@ -181,7 +189,12 @@ test('in production, only the first page can say that the application is startin
   const pages = productionPages(ROUTE, [{ Route: 'a.test', Paths: [], ApiPaths: [], Pages: opened('/a') }], 'a.test')
   const limits = { startingWaitMs: 45_000, errorWaitMs: 3000, failsOnLoopback: true }
   const limitMs = (index: number, status: number, IsOnLoopback = false): number =>
-    productionLimitMs(pages, ProbeFailure.create({ ...pages[index], status }), { ...responseWith(status), IsOnLoopback }, limits)
+    productionLimitMs(
+      pages,
+      ProbeFailure.create({ ...pages[index], status }),
+      { ...responseWith(status), IsOnLoopback },
+      limits,
+    )
   t.deepEqual([limitMs(0, 502), limitMs(0, 0), limitMs(0, 500), limitMs(0, 0, true)], [45_000, 45_000, 3000, 10_000])
   t.deepEqual([limitMs(1, 502), limitMs(1, 0)], [3000, 14_000])
 })
