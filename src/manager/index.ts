@@ -55,7 +55,6 @@ export {
 } from './objects/index.js'
 export { isProjectService } from './objects/one-off.js'
 export type { Operation } from './objects/operation-contract.js'
-export { taskLogRedactor } from './objects/task-values.js'
 export { checkSlot, stopReason } from './one-off/index.js'
 export type { OperationStatus } from './operations/index.js'
 export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSource } from './problems/index.js'
@@ -88,7 +87,7 @@ export {
   requireStack,
 } from './stack-policy/index.js'
 export * from './store/index.js'
-export type { TimelineFilter } from './timeline/index.js'
+export { type TimelineFilter, taskLogRedactor } from './timeline/index.js'
 export type { ReportedFormerCopy } from './volume-model/index.js'
 export { type ClusterVolume, lacksWantedVersion, listVolumes } from './volume-model/index.js'
 export { failoverLoss } from './volume-model/standby-state.js'

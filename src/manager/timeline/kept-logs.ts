@@ -8,7 +8,6 @@ import { TokenBuckets } from '../../common/token-bucket.js'
 import type { ApiModules } from '../feature/index.js'
 import { LOGS, segmentName } from '../history/index.js'
 import { stackOf } from '../objects/index.js'
-import { taskLogRedactor } from '../objects/task-values.js'
 import { namedNode } from './occurrence.js'
 import {
   CLUSTER_LOG_RATE,
@@ -25,6 +24,7 @@ import {
   LOG_RETRY_MS,
   LOG_TIMEOUT_MS,
 } from './options.js'
+import { taskLogRedactor } from './task-values.js'
 
 type Modules = Pick<ApiModules, 'store' | 'history' | 'clock' | 'logger' | 'tailOf'>
 
