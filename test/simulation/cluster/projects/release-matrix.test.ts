@@ -7,7 +7,7 @@ import { runPlan } from './matrix/run.js'
 
 const PLANS: readonly Plan[] = [
   { ...plainPlan('one', ['loopback', 'page-removed']), extras: ['health-check', 'worker'] },
-  { ...plainPlan('two', ['slow-good', 'all-500']), extras: ['database'] },
+  { ...plainPlan('two', ['all-500', 'slow-good']), extras: ['database'] },
   { ...plainPlan('uploads', ['good', 'silent']), gatewayDelayMs: 700 },
   plainPlan('sized', ['post-500']),
   {

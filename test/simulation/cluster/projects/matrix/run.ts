@@ -22,8 +22,8 @@ export async function runPlan(plan: Plan, trace?: (line: string) => void): Promi
         violation = `${found.join('; ')} (${[layout, ...extras, release.kind].join(', ')})\n${cell.output}`
         return
       }
-      // Visitors miss a page that was removed, and the deploy that follows an automatic rollback does not get one.
-      const needsGoodRelease = release.kind === 'page-removed' || release.kind === 'post-500'
+      // The limits of a deploy depend on the last start, and on an automatic rollback just before it.
+      const needsGoodRelease = ['slow-good', 'page-removed', 'post-500'].includes(release.kind)
       if (needsGoodRelease && release !== releases.at(-1)) await site.deployGoodRelease()
     }
   })
