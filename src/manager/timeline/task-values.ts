@@ -1,7 +1,7 @@
 import type { LogLine, Task } from '#proto'
 import { outputRedactor } from '../../common/redact-output.js'
 import { STACK_LABEL } from '../../common/rules/stack-label.js'
-import type { ReadView } from './store-contract.js'
+import type { ReadView } from '../store/index.js'
 
 /**
  * Returns the function that replaces a task's values with their names in a line of its log, before a message quotes the
