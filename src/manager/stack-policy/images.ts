@@ -114,7 +114,8 @@ function ownerOfDigest(view: ReadView, stack: string, reference: string): string
   const owners = tags.map(({ id }) => (isNameGranted(view, stack, 'image', id) ? null : imageOwner(view, id)))
   if (owners.length === 0 || owners.some((owner) => owner === null || owner === stack)) return null
   // Two stacks may have loaded one archive, and one of them rolls back to it.
-  const isSame = (image: string): boolean => digestIn(image) === digest && repositoryIn(image) === repositoryIn(reference)
+  const isSame = (image: string): boolean =>
+    digestIn(image) === digest && repositoryIn(image) === repositoryIn(reference)
   const hasRunIt = [...view.list('service'), ...view.list('revisionSpec')].some(
     ({ spec }) => stackOf(spec) === stack && imagesOfTask(spec?.task).some(isSame),
   )
