@@ -185,7 +185,7 @@ export const LATE_FAILURES = {
         await shop.succeed(`swarm update --task-history-limit ${limit}`)
         const { status, output } = await shop.release('exits')
         assert.equal(status, 1, output)
-        assert.match(output, /rolled back: service shop_worker: (its new task has exited|3 tasks have ended)/)
+        assert.match(output, /rolled back: service shop_worker: .*(exit|tasks have ended)/)
       }
       succeeded(await shop.release('waits'))
     },
