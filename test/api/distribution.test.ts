@@ -4,7 +4,7 @@ import fastify from 'fastify'
 import { Caller, FindImageResponse, UserRole } from '#proto'
 import type { ApiModules } from '../../src/api/index.js'
 import { registerDistribution } from '../../src/api/routes/distribution.js'
-import { forbidden, notFound } from '../../src/common/index.js'
+import { forbidden, notFound, ShoalError } from '../../src/common/index.js'
 
 const NAME = 'registry.test/app:1'
 const LOGIN = Buffer.from(JSON.stringify({ username: 'ann', password: 'secret' })).toString('base64url')
@@ -20,6 +20,11 @@ function get(url: string, { architectures = ['amd64'], caller = null as Caller |
     async resolveRemote(_: string, { auth }: { auth: { username?: string } }) {
       if (auth.username !== 'ann') throw forbidden('denied', 'authentication required')
       return { descriptor: { digest: 'private' }, platforms: [] }
+    },
+    async remoteDigest(reference: string) {
+      if (reference.includes('public')) return 'public'
+      // The authorizer's error for a challenge for basic authentication.
+      throw new ShoalError('internal', 'noCredentials', 'no basic auth credentials')
     },
     async describe(reference: string, { platform }: { platform: { architecture: string } }) {
       const index = INDEXES[reference.split('@')[1]!]
@@ -44,7 +49,8 @@ function get(url: string, { architectures = ['amd64'], caller = null as Caller |
 
 test("a private tag is resolved with a stack's stored login, for those who may deploy that stack", async (t) => {
   const path = `/distribution/${NAME}/json`
-  t.like(await get(`${path}?stack=shop`), { Descriptor: { digest: 'private' } })
+  t.like(await get(`${path}?stack=shop`), { Descriptor: { digest: 'private' }, Private: true })
+  t.like(await get('/distribution/registry.test/public:1/json?stack=shop'), { Private: false })
   for (const query of ['', '?stack=blog']) t.like(await get(path + query), { message: 'authentication required' })
   const caller = Caller.create({ user: 'bob', role: UserRole.DEPLOYER, stacks: ['blog'] })
   t.regex((await get(`${path}?stack=shop`, { caller })).message, /bob.*shop/)

@@ -141,10 +141,12 @@ function needsLogin(
   name: string,
   anonymous: { auth: RegistryAuth; signal: AbortSignal },
 ): Promise<boolean> {
-  // The refusal of a token server is the error's cause.
+  // A challenge for basic authentication ends with `noCredentials`, and the refusal of a token server is the error's cause.
   const isRefusal = (error: unknown): boolean =>
     error instanceof ShoalError &&
-    (['unauthorized', 'forbidden', 'notFound'].includes(error.kind) || isRefusal(error.cause))
+    (['unauthorized', 'forbidden', 'notFound'].includes(error.kind) ||
+      error.code === 'noCredentials' ||
+      isRefusal(error.cause))
   return m.engine.images.remoteDigest(name, anonymous).then(() => false, isRefusal)
 }
 
