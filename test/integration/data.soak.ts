@@ -16,7 +16,7 @@ import {
 } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { netnsPath } from '../../src/lab/kernel.js'
-import { daemonLogs, fails, savedKey, shoal as backupCommand, succeeds } from './backup-kit.js'
+import { shoal as backupCommand, daemonLogs, fails, savedKey, succeeds } from './backup-kit.js'
 import { fetchPackages } from './shop/shop.js'
 import { call, clock, type LabHost, lab, swarm, until } from './support.js'
 

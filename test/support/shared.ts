@@ -15,7 +15,8 @@ export function needShared(t: ExecutionContext, ...parts: string[]): string | nu
   const path = sharedDir(...parts)
   if (path) return path
   if (process.env.SHOAL_SHARED === 'none') skip(t, 'no reference data: SHOAL_SHARED=none')
-  else if (process.env.CI || process.env.SHOAL_TEST_CI) t.fail(`reference data ${join('shared', ...parts)} is missing; set SHOAL_SHARED`)
+  else if (process.env.CI || process.env.SHOAL_TEST_CI)
+    t.fail(`reference data ${join('shared', ...parts)} is missing; set SHOAL_SHARED`)
   else skip(t, `reference data ${join('shared', ...parts)} is not here`)
   return null
 }

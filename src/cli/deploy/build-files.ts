@@ -107,10 +107,10 @@ export function checkBuildFiles(context: Context, build: NextBuild): void {
   if (missing.length === 0) return
   const lost = missing.filter(lastBuildPaths(directory, build))
   if (lost.length > 0)
-  throw new Exit(
-    1,
-    `the last build of ${service} had ${notCheckedOutText(lost)}, or build without that: shoal deploy --allow-missing ${shellWord(commonPath(lost))}`,
-  )
+    throw new Exit(
+      1,
+      `the last build of ${service} had ${notCheckedOutText(lost)}, or build without that: shoal deploy --allow-missing ${shellWord(commonPath(lost))}`,
+    )
   context.warn(`the build of ${service} lacks ${notCheckedOutText(missing)}`)
 }
 

@@ -52,9 +52,26 @@ export function withOmittedFiles(
       ...envFiles.filter((name) => isOmitted(relative(declared.directory, join(source.path, name)))),
       ...(tracked ?? []).flatMap(({ name, kind, isCheckedOut }) => (kind === 'lfs' && !isCheckedOut ? name : [])),
     ])
-    const placeholders = ('volumeKey' in source && source.placeholderFiles?.filter((name) => omitted.has(name))) || []
+    const placeholders =
+      'volumeKey' in source
+        ? (source.placeholderFiles ?? []).filter((name) => omitted.has(name))
+        : envMountPoints(classified.project, source).filter(
+            (name) => omitted.has(name) || !existsSync(join(path, name)),
+          )
     const mountPoints = [...(source.mountPoints ?? []), ...placeholders.map((name) => ({ name, isFile: true }))]
     return { ...source, tracked, envFiles, omitted, mountPoints }
   }
   return { ...classified, sources: classified.sources.map(describe), files: classified.files.map(describe) }
+}
+
+/** Returns the .env* files of a read-only directory on which secrets are mounted. The runtime cannot create those there. */
+function envMountPoints({ services }: Project, { repository }: FilesSource): string[] {
+  const names = Object.values(services).flatMap(({ volumes = [], secrets = [] }) =>
+    volumes
+      .filter(({ source }) => source === repository)
+      .flatMap((mount) =>
+        secrets.flatMap(({ target = '' }) => (isWithin(target, mount.target!) ? relative(mount.target!, target) : [])),
+      ),
+  )
+  return [...new Set(names)].filter((name) => basename(name).startsWith('.env'))
 }

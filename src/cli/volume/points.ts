@@ -138,7 +138,9 @@ async function isOfSealedCopy(api: Api, volume: string): Promise<boolean> {
   const stack = (await api.get<ClusterVolumeJson>(volumePath(volume))).Labels[STACK_LABEL]
   if (stack === undefined) return false
   // A stack that is no project has no record.
-  const record = await api.get<ProjectRecordJson>(`/shoal/stacks/${encodeURIComponent(stack)}/project`).catch(() => null)
+  const record = await api
+    .get<ProjectRecordJson>(`/shoal/stacks/${encodeURIComponent(stack)}/project`)
+    .catch(() => null)
   return Boolean(record?.Copy)
 }
 

@@ -94,10 +94,16 @@ test('compose.shoal.yml counts too, but not beside compose.shoal.yaml', (t) => {
 test('a project in a renamed directory is told of its earlier stack', async (t) => {
   const Labels = { 'com.docker.stack.namespace': 'old', 'com.docker.stack.image': 'one' }
   const record = { Checkout: { Origin: 'same' } }
-  const api = { get: async <T>(path: string) => (path === '/services' ? [{ Spec: { Name: 'old_a', Labels } }] : record) as T }
+  const api = {
+    get: async <T>(path: string) => (path === '/services' ? [{ Spec: { Name: 'old_a', Labels } }] : record) as T,
+  }
   const checkout = { directory: dir, origin: 'same', role: 'first', hasGit: false, gitFailure: '', roots: [] } as const
   const warnings = (image: string): Promise<string[]> =>
-    renamedProjectWarnings(api, projectOf(`services: {a: {image: ${image}, volumes: ["db:/db"]}}\nvolumes: {db: {}}`), checkout)
+    renamedProjectWarnings(
+      api,
+      projectOf(`services: {a: {image: ${image}, volumes: ["db:/db"]}}\nvolumes: {db: {}}`),
+      checkout,
+    )
   t.regex((await warnings('one')).join(), /add -p old$/)
   t.deepEqual(await warnings('two'), [])
 })

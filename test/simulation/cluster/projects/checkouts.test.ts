@@ -107,7 +107,8 @@ testOn('m1', 'a first deploy on a terminal asks about local files and profiles',
 })
 
 testOn('m1', "a terminal asks before it replaces another checkout's values", async (t, sim) => {
-  const files = (V: number) => composeFile({ web: { ...SERVER, env_file: 'web.env', environment: { V, URL: '/$KEY' } } })
+  const files = (V: number) =>
+    composeFile({ web: { ...SERVER, env_file: 'web.env', environment: { V, URL: '/$KEY' } } })
   const ann = new Checkout(sim, 'ann/shop', { ...files(1), '.env': 'KEY=live', 'web.env': 'MAIL=live' })
   const bob = new Checkout(sim, 'bob/shop', { ...files(2), '.env': 'KEY=test', 'web.env': 'MAIL=test' })
   await ann.succeed('deploy')
@@ -158,7 +159,23 @@ for (const [title, web] of [
   })
 }
 
-for (const mount of ['./site:/app/site:ro', './site:/app/site', './site/a.jpg:/app/site/a.jpg:ro', './site/a.jpg:/app/site/a.jpg']) {
+testOn('m1', 'a read-only directory keeps the mount point of the stored .env, from any checkout', async (t, sim) => {
+  const web = { ...SERVER, volumes: ['.:/app:ro', '.:/plain:ro', './.env:/app/.env:ro'] }
+  const repository = new Repository(sim, { ...composeFile({ web }), '.gitignore': '.env' })
+  repository.laptop.edit({ '.env': 'KEY=test' })
+  await repository.laptop.succeed('env set KEY=live')
+  for (const checkout of [repository.laptop, repository.clone()]) {
+    await checkout.succeed('deploy')
+    t.deepEqual([fileOf(sim, '/app/.env'), fileOf(sim, '/plain/.env')], ['KEY=live\n', ''])
+  }
+})
+
+for (const mount of [
+  './site:/app/site:ro',
+  './site:/app/site',
+  './site/a.jpg:/app/site/a.jpg:ro',
+  './site/a.jpg:/app/site/a.jpg',
+]) {
   testOn('m1', `an LFS pointer replaces no file of ${mount}`, async (t, sim) => {
     const files = { ...LFS_ATTRIBUTES, 'site/a.jpg': 'picture', 'site/page': '1' }
     const repository = new Repository(sim, { ...composeFile({ web: { ...SERVER, volumes: [mount] } }), ...files })
@@ -173,7 +190,12 @@ for (const mount of ['./site:/app/site:ro', './site:/app/site', './site/a.jpg:/a
 }
 
 testOn('m1', 'a build that lacks what the last one had is refused', async (t, sim) => {
-  const files = { ...composeFile({ web: BUILT }), ...LFS_ATTRIBUTES, Dockerfile: DOCKERFILE, '.dockerignore': '.git\nart' }
+  const files = {
+    ...composeFile({ web: BUILT }),
+    ...LFS_ATTRIBUTES,
+    Dockerfile: DOCKERFILE,
+    '.dockerignore': '.git\nart',
+  }
   const repository = new Repository(sim, { ...files, 'a.jpg': 'picture', 'art/b.jpg': 'draft', 'docs/c': '' })
   repository.addSubmodule('theme')
   await repository.clone('--recurse-submodules').succeed('deploy')
@@ -222,8 +244,14 @@ testOn('m1', 'of a path with too many files, those that git tracks are deployed 
   t.is((await deploy()).status, 0)
   sim.containers('shop_web')[0]!.files.write('/app/state', 'written')
   laptop.commit({ 'app/a.js': '2', 'app/new.js': '2' }, 'app/old.js')
-  t.regex((await deploy()).stderr, /too many files to compare, so the deploy sends no change of those that git does not/)
-  t.deepEqual(['a.js', 'new.js', 'old.js', 'state'].map((name) => fileOf(sim, `/app/${name}`)), ['2', '2', null, 'written'])
+  t.regex(
+    (await deploy()).stderr,
+    /too many files to compare, so the deploy sends no change of those that git does not/,
+  )
+  t.deepEqual(
+    ['a.js', 'new.js', 'old.js', 'state'].map((name) => fileOf(sim, `/app/${name}`)),
+    ['2', '2', null, 'written'],
+  )
   laptop.commit({ 'app/state': '2' })
   t.regex((await deploy()).stderr, /would not send your changes of .\/app\/state,/)
 })

@@ -55,7 +55,9 @@ const DIFFERENCES: Record<string, { readonly cause?: RegExp; apply(machine: Mach
     cause: /last build of web had .*docs/,
     apply: ({ checkout }) => checkout.git('sparse-checkout', 'set', '--no-cone', '/*', '!/docs'),
   },
-  'a sparse mount': { apply: ({ checkout }) => checkout.git('sparse-checkout', 'set', '--no-cone', '/*', '!/site/help') },
+  'a sparse mount': {
+    apply: ({ checkout }) => checkout.git('sparse-checkout', 'set', '--no-cone', '/*', '!/site/help'),
+  },
   'no submodule in the build': {
     cause: /last build of web had .*plugin/,
     apply: ({ checkout }) => checkout.git('submodule', 'deinit', '--force', 'plugin'),
@@ -66,14 +68,16 @@ const DIFFERENCES: Record<string, { readonly cause?: RegExp; apply(machine: Mach
     apply: ({ checkout }) => checkout.edit({ 'logo.jpg': lfsPointer('logo') }),
   },
   'pointers in mounts': {
-    apply: ({ checkout }) => checkout.edit({ 'site/photo.jpg': lfsPointer('photo'), 'conf/icon.jpg': lfsPointer('icon') }),
+    apply: ({ checkout }) =>
+      checkout.edit({ 'site/photo.jpg': lfsPointer('photo'), 'conf/icon.jpg': lfsPointer('icon') }),
   },
   'another domain': {
     cause: /would replace that with other.internal/,
     apply: ({ checkout }) => checkout.edit({ 'compose.yaml': compose('other.internal') }),
   },
   'an override file': {
-    apply: ({ checkout }) => checkout.edit({ 'compose.override.yaml': 'services: { web: { environment: [DEBUG=1] } }' }),
+    apply: ({ checkout }) =>
+      checkout.edit({ 'compose.override.yaml': 'services: { web: { environment: [DEBUG=1] } }' }),
   },
   'other .env files': {
     apply: ({ checkout }) => checkout.edit({ '.env.local': 'KEY=1', 'site/.env': 'KEY=2', 'conf/.env.test': 'KEY=3' }),
@@ -97,7 +101,10 @@ testOn('m1', `a deploy from another checkout changes nothing, or names the cause
   const first = repository.clone('--recurse-submodules')
   await first.succeed('env set KEY=live')
   await first.succeed('deploy')
-  const state = (): unknown => [servicesOf(sim.view(), 'shop').map(({ spec }) => spec), sim.containers().map(({ id }) => id)]
+  const state = (): unknown => [
+    servicesOf(sim.view(), 'shop').map(({ spec }) => spec),
+    sim.containers().map(({ id }) => id),
+  ]
   const deployed = state()
   const statuses = new Set<number>()
 

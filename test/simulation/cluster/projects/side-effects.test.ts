@@ -70,63 +70,62 @@ testOn('m1', 'a data store keeps its image, and no edit upgrades data that canno
   t.is(releases(), 'dee')
 })
 
-testOn(
-  'm1',
-  'a service that uses a data store keeps its image beside other changes',
-  async (t, sim) => {
-    const [THIRD, PROXY] = ['third:latest', 'proxy:2'].map((name) => REPOSITORY.replace(/[^/]+$/, name)) as [
-      string,
-      string,
-    ]
-    const publish = (release: string): void => {
-      for (const image of [THIRD, PROXY]) sim.registry.publish(image, { files: { '/release': release } })
-    }
-    const releases = (): string =>
-      ['app', 'worker', 'proxy'].map((name) => task(sim, name).files.read('/release')).join('')
-    const project = new Checkout(sim, 'shop', { Dockerfile: `FROM ${APP}\nCOPY code /code`, code: '1' })
-    const edit = (web: object, app: object = { depends_on: ['db'] }): void =>
-      project.write(
-        file({
-          db: { ...SERVER, image: POSTGRES, volumes: ['db:/db'] },
-          app: { ...SERVER, image: THIRD, ...app },
-          worker: { ...SERVER, image: THIRD },
-          proxy: { ...SERVER, image: PROXY },
-          web: { ...SERVER, ...web },
-        }),
-      )
-    sim.registry.publish(POSTGRES, {})
-    publish('a')
-    edit({})
-    await project.succeed('deploy')
-    publish('b')
-    edit({ environment: { SENDER: 'b' } })
-    const kept = /^WARNING: \S+third:latest is now \w{12}, and \w{12} stays in shop_app, shop_worker, since/m
-    t.regex(await project.succeed('deploy'), kept)
+testOn('m1', 'a service that uses a data store keeps its image beside other changes', async (t, sim) => {
+  const [THIRD, PROXY] = ['third:latest', 'proxy:2'].map((name) => REPOSITORY.replace(/[^/]+$/, name)) as [
+    string,
+    string,
+  ]
+  const publish = (release: string): void => {
+    for (const image of [THIRD, PROXY]) sim.registry.publish(image, { files: { '/release': release } })
+  }
+  const releases = (): string =>
+    ['app', 'worker', 'proxy'].map((name) => task(sim, name).files.read('/release')).join('')
+  const project = new Checkout(sim, 'shop', { Dockerfile: `FROM ${APP}\nCOPY code /code`, code: '1' })
+  const edit = (web: object, app: object = { depends_on: ['db'] }): void =>
+    project.write(
+      file({
+        db: { ...SERVER, image: POSTGRES, volumes: ['db:/db'] },
+        app: { ...SERVER, image: THIRD, ...app },
+        worker: { ...SERVER, image: THIRD },
+        proxy: { ...SERVER, image: PROXY },
+        web: { ...SERVER, ...web },
+      }),
+    )
+  sim.registry.publish(POSTGRES, {})
+  publish('a')
+  edit({})
+  await project.succeed('deploy')
+  publish('b')
+  edit({ environment: { SENDER: 'b' } })
+  const kept = /^WARNING: \S+third:latest is now \w{12}, and \w{12} stays in shop_app, shop_worker, since/m
+  t.regex(await project.succeed('deploy'), kept)
 
-    const byVariable = { environment: { DATABASE_URL: 'postgres://db/app' } }
-    edit({ image: `${REPOSITORY}:2` }, { ...byVariable, depends_on: ['db'] })
-    t.regex(await project.succeed('deploy'), kept)
-    t.is(releases(), 'aab')
-    edit({ image: undefined, build: '.' }, byVariable)
-    await project.succeed('deploy')
-    project.write({ code: '2' })
-    for (const line of ['deploy --dry-run', 'deploy']) t.regex(await project.succeed(line), kept)
-    t.deepEqual([releases(), task(sim, 'web').files.read('/code')], ['aab', '2'])
+  const byVariable = { environment: { DATABASE_URL: 'postgres://db/app' } }
+  edit({ image: `${REPOSITORY}:2` }, { ...byVariable, depends_on: ['db'] })
+  t.regex(await project.succeed('deploy'), kept)
+  t.is(releases(), 'aab')
+  edit({ image: undefined, build: '.' }, byVariable)
+  await project.succeed('deploy')
+  project.write({ code: '2' })
+  for (const line of ['deploy --dry-run', 'deploy']) t.regex(await project.succeed(line), kept)
+  t.deepEqual([releases(), task(sim, 'web').files.read('/code')], ['aab', '2'])
 
-    edit({ image: undefined, build: '.', environment: { SENDER: 'c' } }, byVariable)
-    t.regex(await project.succeed('deploy'), kept, 'nothing is built')
-    edit({ image: undefined, build: '.', environment: { SENDER: 'c' } }, { ...byVariable, pull_policy: 'always' })
-    await project.succeed('deploy')
-    t.is(releases(), 'bbb')
-  },
-)
+  edit({ image: undefined, build: '.', environment: { SENDER: 'c' } }, byVariable)
+  t.regex(await project.succeed('deploy'), kept, 'nothing is built')
+  edit({ image: undefined, build: '.', environment: { SENDER: 'c' } }, { ...byVariable, pull_policy: 'always' })
+  await project.succeed('deploy')
+  t.is(releases(), 'bbb')
+})
 
 testOn('m1', "the team's own image follows its tag, and a failed lookup hides no release", async (t, sim) => {
   const OWN = REPOSITORY.replace(/[^/]+$/, 'own:latest')
   const project = new Checkout(sim, 'shop')
   const edit = (title: string, app: object = {}): void =>
     project.write(
-      file({ app: { ...SERVER, image: OWN, volumes: ['data:/data'], ...app }, web: { ...SERVER, environment: { title } } }),
+      file({
+        app: { ...SERVER, image: OWN, volumes: ['data:/data'], ...app },
+        web: { ...SERVER, environment: { title } },
+      }),
     )
   const publish = (release: string): unknown => sim.registry.publish(OWN, { files: { '/release': release } })
   publish('1')

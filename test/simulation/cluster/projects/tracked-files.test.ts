@@ -217,7 +217,9 @@ testOn('m1', "a sealed copy from a new clone gets git's deletions, and runs a to
   }
   const files = { 'compose.yaml': JSON.stringify({ name: 'shop', services }), 'site/a': '1', 'site/debug': '1' }
   const repository = new Repository(sim, '', files)
-  repository.commit({ 'compose.shoal.yaml': 'x-shoal: { volume_labels: { shoal.size: 256M, shoal.restore-points: 1d } }' })
+  repository.commit({
+    'compose.shoal.yaml': 'x-shoal: { volume_labels: { shoal.size: 256M, shoal.restore-points: 1d } }',
+  })
   await repository.laptop.succeed('deploy')
   repository.commit({ 'site/a': '2' }, 'site/debug')
   const clone = repository.clone()

@@ -90,7 +90,13 @@ export class Command implements RunningCommand {
       },
       // On Linux, the command would look for the containers of a local engine in /proc.
       ...{ platform: 'darwin', arch: 'x64', pid: 1000, version: process.version, versions: process.versions },
-      stdin: Object.assign(Readable.from((answers ?? []).map((line) => Buffer.from(`${line}\n`)), { objectMode: isTTY }), { isTTY }),
+      stdin: Object.assign(
+        Readable.from(
+          (answers ?? []).map((line) => Buffer.from(`${line}\n`)),
+          { objectMode: isTTY },
+        ),
+        { isTTY },
+      ),
       stdout: outputTo(this.#output.stdout),
       stderr: Object.assign(outputTo(this.#output.stderr), { isTTY }),
       cwd: () => cwd,
