@@ -59,7 +59,7 @@ export class Site extends TestCluster {
   async #start(image: string): Promise<void> {
     const { clock, traffic } = this
     await this.init(0)
-    for (const id of ['n1', 'n2']) await this.addNode(id, { features: [...FEATURES, 'task-health'] })
+    for (const id of ['n1', 'n2']) await this.addNode(id, { features: [...FEATURES] })
     this.features.splice(0, this.features.length, {
       startLoops: (modules) => {
         this.#monitor = new ReleaseMonitor({ ...modules, isGateway: (_, { id }) => id === 'n1' })

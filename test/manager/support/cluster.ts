@@ -218,7 +218,7 @@ export class TestCluster {
           spec: NodeSpec.create({ annotations: Annotations.create({ labels }), availability: NodeAvailability.ACTIVE }),
           description: NodeDescriptionType.create({
             hostname: id,
-            features: this.imitatesNodes ? ['task-health'] : [],
+            features: this.imitatesNodes ? ['raft-format-5'] : [],
             platform: { os: 'linux', architecture: 'x86_64' },
             resources: { nanoCpus: 8e9, memoryBytes: 16 * 2 ** 30, generic: [], pids: 0 },
             ...description,
@@ -402,11 +402,8 @@ export class TestCluster {
   }
 
   #monitor({ id, nodeId }: Task, ms: number): void {
-    if (
-      this.#stableAtMs.has(id) ||
-      !this.store.view().get('node', nodeId)?.description?.features.includes('task-health')
-    )
-      return
+    // A node without features is one that the test drives itself.
+    if (this.#stableAtMs.has(id) || !this.store.view().get('node', nodeId)?.description?.features.length) return
     this.#stableAtMs.set(id, this.clock.monotonic() + ms)
     this.clock.after(ms, () => {
       if (this.#silent.has(nodeId)) this.#stableAtMs.delete(id)
