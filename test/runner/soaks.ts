@@ -107,7 +107,7 @@ export const SOAKS: Readonly<Record<string, Soak>> = {
   real: long('examples/shop under load through ordinary operation', DOWNLOADS),
   'registry-faults': long('forecasts while the registry fails', { quick: '10' }),
   'release-errors': long('false alarms and the time to detect a failing release', { quick: '2' }),
-  'release-matrix': long('good and bad releases in five layouts, with simulated visitors', { quick: '--seeds 20' }),
+  'release-matrix': long('good and bad releases in five layouts, with simulated visitors', { quick: '--cells proxy' }),
   'release-matrix-plants': short('the release matrix finds planted bugs'),
   requests: long('shoal and docker 28 send the same requests', { quick: '20' }),
   'root-expiry': short('a swarm recovers from an expired root CA'),

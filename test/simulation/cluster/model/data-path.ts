@@ -68,7 +68,9 @@ export function withDataPath(executor: Executor, daemon: Daemon): Executor {
       // Gateways go by the ports only of a task that has a domain and no health check.
       async listeningPorts() {
         const container = host.containers.get(task.id)
-        return container && gatewayAddressOf(task) && !container.behaviour.hasHealthCheck ? container.listeningPorts : null
+        return container && gatewayAddressOf(task) && !container.behaviour.hasHealthCheck
+          ? container.listeningPorts
+          : null
       },
       drain: (signal) => drain(daemon, task, signal),
     }),

@@ -1,6 +1,4 @@
 // A sample of the release matrix, with each layout and each kind of release (docs/internals/project-simulation.md).
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
 import test from 'ava'
 import { type Plan, plainPlan } from './matrix/plan.js'
 import { runPlan } from './matrix/run.js'
@@ -29,13 +27,3 @@ for (const plan of PLANS)
       t.is(await runPlan(plan), '')
     },
   )
-
-/** Bugs are planted while modules load, which needs a process without the bundles of the tests. */
-const PLANTS_PROGRAM = 'build/test/simulation/cluster/projects/release-matrix-plants.soak.js'
-
-test.serial('the matrix finds a planted bug in the pages, in the order of tasks, and in the waits', async (t) => {
-  t.timeout(300_000)
-  const bugs = ['onlyRoot', 'earlyVisitors', 'endlessStart']
-  const { stdout } = await promisify(execFile)(process.execPath, [PLANTS_PROGRAM, ...bugs])
-  t.deepEqual(stdout.match(/^\w+(?=: found by )/gm), bugs)
-})

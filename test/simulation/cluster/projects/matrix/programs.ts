@@ -30,7 +30,11 @@ export class Programs {
     sim.programs.push((container) => {
       const { task, service, files } = container
       const release = files.read('/app/release')
-      const behaviour = release ? this.#shop(container, release) : service.endsWith('_db') ? { listenMs: 0 } : this.#nginx(container)
+      const behaviour = release
+        ? this.#shop(container, release)
+        : service.endsWith('_db')
+          ? { listenMs: 0 }
+          : this.#nginx(container)
       const { listenMs = 0, isOnLoopback } = behaviour
       const hasHealthCheck = Boolean(task.spec?.container?.healthcheck)
       // Without a health check, a node waits for the listener only of a task with a domain.

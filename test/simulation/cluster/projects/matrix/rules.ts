@@ -64,8 +64,7 @@ export function* violationsOf(cell: Cell): Iterable<string> {
 
   if (first && kind === 'post-500') {
     const lastMs = visits.findLast(({ release }) => release !== expected)!.sentMs - first.sentMs
-    if (lastMs > ROLLBACK_MS + extraMs)
-      yield `rollback: the release serves ${seconds(lastMs)} after its first failure`
+    if (lastMs > ROLLBACK_MS + extraMs) yield `rollback: the release serves ${seconds(lastMs)} after its first failure`
   } else if (first) {
     const spanMs = failures.at(-1)!.sentMs - first.sentMs
     if (!isBehindProxy || spanMs > proxyLimitMs)

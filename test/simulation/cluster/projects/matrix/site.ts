@@ -5,7 +5,7 @@ import { runStep } from '../../run.js'
 import type { Simulation } from '../../simulation.js'
 import { hasVolume, isGood, type Kind, type LeaderChange, type Plan, type Release } from './plan.js'
 import { DATABASE_IMAGE, NGINX_IMAGE, Programs, STACK } from './programs.js'
-import { type Cell, failuresOf, SAMPLE_MS, ROLLBACK_MS } from './rules.js'
+import { type Cell, failuresOf, ROLLBACK_MS, SAMPLE_MS } from './rules.js'
 import { DOMAIN, Visitors } from './visitors.js'
 
 /** How long a deploy may take, and how long its cell is observed at most. */
@@ -144,12 +144,17 @@ function filesOf(plan: Plan): Record<string, string> {
     image: NGINX_IMAGE,
     restart: 'unless-stopped',
     depends_on: ['app'],
-    volumes: ['./nginx.conf:/etc/nginx/nginx.conf:ro', ...(extras.includes('assets') ? ['./release:/srv/release:ro'] : [])],
+    volumes: [
+      './nginx.conf:/etc/nginx/nginx.conf:ro',
+      ...(extras.includes('assets') ? ['./release:/srv/release:ro'] : []),
+    ],
   }
   const services = {
     ...(layout === 'proxy' ? { app: shop, web: nginx } : { web: shop }),
     ...(extras.includes('worker') && { worker: { ...code, command: ['/app/server', 'work'] } }),
-    ...(hasDatabase && { db: { image: DATABASE_IMAGE, restart: 'unless-stopped', volumes: ['db:/var/lib/postgresql'] } }),
+    ...(hasDatabase && {
+      db: { image: DATABASE_IMAGE, restart: 'unless-stopped', volumes: ['db:/var/lib/postgresql'] },
+    }),
   }
   const volumes = { ...(hasVolume(plan) && { uploads: {} }), ...(hasDatabase && { db: {} }) }
   return {
