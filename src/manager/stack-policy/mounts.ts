@@ -5,7 +5,7 @@ import { volumeDriverKind } from '../../common/rules/volume-driver.js'
 import { GROUP_LABEL, labelledGroup } from '../../common/rules/volume-group.js'
 import { findTarget } from '../backups/targets.js'
 import { equal, stackOf } from '../objects/index.js'
-import { backupLabels } from '../volume-model/index.js'
+import { backupLabels, volumeObject } from '../volume-model/index.js'
 import type { ServiceContext } from './context.js'
 import { DEFAULT_TARGET, grantedValues, isNameGranted, READ_ONLY, withoutTrailingSlash } from './grants.js'
 import { checkImage } from './images.js'
@@ -237,9 +237,13 @@ function checkBackupLabels(labels: Record<string, string>, source: string, { sco
       ? volumesOf(service!.spec).flatMap((mount) => (mount.source === source ? [backupLabels(mount.volumeLabels)] : []))
       : []
   const ofService = labelsIn(scope.view.byName('service', name))
+  // The volume has its labels also while a deploy hides or has removed the services that mount it.
+  const ofVolume = (): Record<string, string>[] => [
+    backupLabels(volumeObject(scope.view, source)?.spec?.annotations?.labels ?? {}),
+    ...scope.view.list('service').flatMap(labelsIn),
+  ]
   // A template means other volumes in another service.
-  const stored =
-    ofService.length > 0 || source.includes('{{') ? ofService : scope.view.list('service').flatMap(labelsIn)
+  const stored = ofService.length > 0 || source.includes('{{') ? ofService : ofVolume()
   if (stored.some((before) => equal(before, labels))) return []
   // A new mount without labels leaves those of the other services in effect.
   return [labels, ...ofService].flatMap((changed) => {
