@@ -164,6 +164,8 @@ test.serial("backups and restores need the grant, and the user's own volumes", a
     'run?volume=shop_taken': /does not belong/,
     'run?volume=shop_db&target=other': /--backup-target other$/,
     'run?volume=shop_db&removeLocks=1': /may not use --remove-locks/,
+    'run?volume=shop_db&allImages=1': /may not use --all-images/,
+    'verify?volume=bank_db': /does not belong/,
     'restore?volume=shop_db&node=m1': /may not use --node/,
     'restore?volume=bank_db&as=shop_copy': /bank_db does not belong/,
     'restore?volume=shop_db&as=bank_db&replace=1': /bank_db does not belong/,
@@ -175,6 +177,13 @@ test.serial("backups and restores need the grant, and the user's own volumes", a
   t.is(await refusal('GET', '/shoal/backups/archive?volume=shop_db&path=/a&name=b'), '')
   t.regex(await refusal('GET', '/shoal/backups/archive?volume=bank_db&path=/a'), /does not belong/)
   t.regex(await refusal('GET', '/shoal/backups/files?volume=bank_db&path=/a'), /does not belong/)
+  const point = (query: string) => refusal('POST', `/shoal/restore-points/restore?volume=shop_db&point=1&${query}`)
+  t.regex(await point('as=shop_copy'), /may not use --as with --point/)
+  t.regex(await point('node=m1'), /may not use --node/)
+  t.is(await refusal('POST', '/shoal/volumes/prune-retired?name=shop_db'), '')
+  t.regex(await refusal('POST', '/shoal/volumes/prune-retired?name=bank_db'), /does not belong/)
+  t.regex(await refusal('POST', '/shoal/volumes/bank_db/cancel-move'), /does not belong/)
+  t.regex(await refusal('POST', '/shoal/volumes/shop_db/move?force=1'), /may not use --force/)
   t.is(await refusal('DELETE', '/shoal/volumes/shop_copy'), '')
   t.regex(await refusal('DELETE', '/shoal/volumes/shop_taken'), /does not belong/)
   t.regex(await refusal('DELETE', '/shoal/stacks/bank/volumes'), /does not belong/)
@@ -261,6 +270,13 @@ test("another stack's access log and maintenance mode are refused", async (t) =>
   ] as const)
     t.regex(await refusal(method, `/shoal/stacks/bank/${resource}`), /does not belong to the stacks of user ci/)
   t.regex((await ci.call('GET', '/shoal/stacks/pr-*/access-log')).json.message, /is not a stack's name/)
+})
+
+test("its own stack's maintenance mode needs no grant for a domain", async (t) => {
+  // The gateway is not enabled, which the leader finds after the check of the user.
+  t.regex((await ci.call('POST', '/shoal/stacks/shop/maintenance', {})).json.message, /gateway serves no domain/)
+  t.is((await ci.call('DELETE', '/shoal/stacks/shop/maintenance')).status, 200)
+  t.is(await refusal('GET', '/shoal/stacks/shop/access-log?tail=x'), '')
 })
 
 test('a search in logs is refused for another stack, and for bad parameters', async (t) => {

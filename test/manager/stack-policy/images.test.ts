@@ -119,3 +119,19 @@ test("the beginning of an ID gives a service no other stack's network or secret"
     }
   t.is(serviceNamed(c, 'shop_web'), null as never)
 })
+
+test("a template cannot name a mount's image, since the node would expand it after the check", async (t) => {
+  const spec = specOf('shop_web', { ...FIELDS.mount!('{{.Service.Labels.image}}'), labels: { image: 'bank-web' } })
+  await t.throwsAsync(put(await setUp(t), spec), { message: /not a valid repository/ })
+})
+
+test("a service keeps an ID or another stack's build that it has, but no image named after another stack", async (t) => {
+  const c = await setUp(t)
+  const service = (name: string, Image: string, release: string) =>
+    specOf(name, { container: { Image }, labels: { release }, replicas: 0 })
+  const images = { shop_id: 'e', shop_built: 'bank-web', shop_named: 'stack.shoal/bank/api' }
+  for (const [name, image] of Object.entries(images)) await put(c, service(name, image, '1'), null)
+  await t.notThrowsAsync(put(c, service('shop_id', images.shop_id, '2')))
+  await t.notThrowsAsync(put(c, service('shop_built', images.shop_built, '2')))
+  await t.throwsAsync(put(c, service('shop_named', images.shop_named, '2')), { message: /belongs to stack bank/ })
+})

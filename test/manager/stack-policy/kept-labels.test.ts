@@ -1,6 +1,6 @@
 // A deployer without grants, in a stack to which an admin has given a domain and backups.
 import test, { type ExecutionContext } from 'ava'
-import { authorizeService } from '../../../src/manager/stack-policy/index.js'
+import { authorizeService, authorizeSpec } from '../../../src/manager/stack-policy/index.js'
 import { startCluster, type TestCluster } from '../support/cluster.js'
 import { allow, deployerOf, put, serviceNamed, specOf } from './teams.js'
 
@@ -50,4 +50,33 @@ test('adding, changing or removing a backup label needs the grant', async (t) =>
   await t.throwsAsync(put(c, service('shop_new', {}, BACKUP, 'shop_more')), { message })
   await allow(c, 'shop', 'backup-target', 'default')
   for (const labels of changes) await t.notThrowsAsync(put(c, service('shop_web', DOMAIN, labels)))
+})
+
+test('headers, redirects and the other options of a route need the grants of all domains of the service', async (t) => {
+  const c = await setUp(t)
+  const two = { 'shoal.domain': 'a.internal,b.internal' }
+  await put(c, service('shop_two', two, {}, 'shop_other'), null)
+  const update = (key: string, value: string) => () => {
+    const spec = service('shop_two', { ...two, [key]: value }, {}, 'shop_other')
+    authorizeSpec(c.store.view(), deployerOf('shop'), { kind: 'service', spec }, serviceNamed(c, 'shop_two').spec)
+  }
+  const updates = [
+    update('shoal.domain.headers', 'Strict-Transport-Security: max-age=600'),
+    update('shoal.domain.redirect', 'a.internal/old=https://elsewhere.internal'),
+    update('shoal.domain.rate-limit', '1/m'),
+    update('shoal.domain.compress', 'none'),
+  ]
+  await allow(c, 'shop', 'domain', 'a.internal')
+  for (const check of updates) t.throws(check, { message: /stack allow shop --domain b.internal$/ })
+  await allow(c, 'shop', 'domain', 'b.internal')
+  for (const check of updates) t.notThrows(check)
+})
+
+test("a kept label does not allow another stack's secret", async (t) => {
+  const c = await setUp(t)
+  const spec = service('shop_web', { ...DOMAIN, 'shoal.domain.auth': 'secret:users' }, BACKUP)
+  await c.store.update((tx) => tx.update('service', { ...serviceNamed(c, 'shop_web'), spec }))
+  t.throws(() => authorizeService(c.store.view(), deployerOf('shop'), spec, 'update'), {
+    message: /stack allow shop --secret users$/,
+  })
 })
