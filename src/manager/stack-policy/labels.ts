@@ -1,6 +1,6 @@
 // Checks the labels that a deployer sets.
 
-import type { ServiceSpec } from '#proto'
+import { DeploymentState, type ServiceSpec } from '#proto'
 import { ShoalError, STACK_LABEL } from '../../common/index.js'
 import {
   AUTH_LABEL,
@@ -106,8 +106,21 @@ function storedSpec({ view, stack }: StackScope, name: string): ServiceSpec | nu
   return stackOf(spec) === stack ? spec : null
 }
 
+/** Returns what a service was before the deploy that is being rolled back, which may have removed it. */
+function specBeforeFailedDeploy({ view, stack }: StackScope, name: string): ServiceSpec | null {
+  const deployment = view
+    .list('deployment')
+    .find((other) => other.stack === stack && other.state === DeploymentState.DEPLOYMENT_ROLLING_BACK)
+  if (!deployment) return null
+  // The steps of the deploy come before those of its rollback.
+  const steps = Array.from({ length: deployment.firstStep }, (_, i) =>
+    view.get('deploymentStep', `${deployment.id}/${i}`),
+  )
+  return steps.find((step) => step?.name === name)?.previousSpec ?? null
+}
+
 const keepsDomainLabels = ({ scope, spec, name }: ServiceContext): boolean =>
-  equal(domainLabelsOf(spec), domainLabelsOf(storedSpec(scope, name)))
+  equal(domainLabelsOf(spec), domainLabelsOf(storedSpec(scope, name) ?? specBeforeFailedDeploy(scope, name)))
 
 const covers = (domain: string, name: string): boolean =>
   domain === name || (isWildcard(domain) && name.endsWith(domain.slice(1)))

@@ -34,10 +34,10 @@ test('it renames a service whose volume has backups, or adds one while it update
   t.is(await s.deploy({ reader, renamed: database('database:2') }, {}, CI), 'succeeded')
 })
 
-test('the rollback of its deploy brings back a service whose volume has backups', async (t) => {
-  const s = await setUp(t, { db: database() })
+test('the rollback of its deploy brings back removed services with a domain or backups', async (t) => {
+  const s = await setUp(t, { db: database(), web: WEB })
   t.is(await s.deploy({ other: { image: 'bad:1' } }, { rollbackOnFailure: true }, CI), 'rolled_back')
-  t.deepEqual(s.images(), { db: 'database' })
+  t.deepEqual(s.images(), { db: 'database', web: 'web' })
 })
 
 test('a new name or mode of a service with a domain is refused before anything changes', async (t) => {
