@@ -9,9 +9,9 @@ const RIGHTS = { role: UserRole.DEPLOYER, stacks: ['s'] }
 const CI = Caller.create({ user: 'ci', ...RIGHTS })
 const WEB: FileService = { image: 'web', labels: { 'shoal.domain': 'shop.internal' } }
 
-function database(image = 'database'): FileService {
+function database(image = 'database', readonly = false): FileService {
   const volumeLabels = { [STACK_LABEL]: 's', 'shoal.backup': '@daily' }
-  const mounts = [Mount.create({ type: MountType.VOLUME, source: 's_data', target: '/data', volumeLabels })]
+  const mounts = [Mount.create({ type: MountType.VOLUME, source: 's_data', target: '/data', readonly, volumeLabels })]
   return { image, task: { container: ContainerSpec.create({ image, mounts }) } }
 }
 
@@ -29,8 +29,7 @@ async function setUp(t: ExecutionContext, file: StackFile): Promise<TestStack> {
 test('it renames a service whose volume has backups, or adds one while it updates the first', async (t) => {
   const s = await setUp(t, { db: database() })
   t.is(await s.deploy({ renamed: database() }, {}, CI), 'succeeded')
-  const reader = database('reader')
-  reader.task!.container!.mounts[0]!.readonly = true
+  const reader = database('reader', true)
   t.is(await s.deploy({ reader, renamed: database('database:2') }, {}, CI), 'succeeded')
 })
 
