@@ -45,7 +45,7 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
     )
     const mayNeedLogin = stack !== '' && (hasLogin(auth) || stored) && !image.isBuilt && !image.isCached
     return {
-      Private: mayNeedLogin && (await needsLogin(m, name, { auth: clientAgent(request), signal: gone })),
+      Private: mayNeedLogin ? await needsLogin(m, name, { auth: clientAgent(request), signal: gone }) : undefined,
       Descriptor: image.descriptor,
       Platforms: image.platforms,
       Warning: image.warning,

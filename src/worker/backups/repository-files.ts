@@ -9,6 +9,8 @@ import { PACK_BYTES_MAX } from './options.js'
 
 /** How much is read of an S3 response that is not a file, such as an error. */
 const S3_MESSAGE_BYTES_MAX = 64 * 1024
+/** How long all pages of an S3 listing may be together. That is over a million files, or about 20 TB of backups. */
+const S3_LISTING_BYTES_MAX = 400 * 1024 * 1024
 
 /** A file in a listing. */
 export interface StoredFile {
@@ -109,8 +111,14 @@ class S3Files implements RepositoryFiles {
     const [, bucket, ...prefix] = decodeURIComponent(pathname).split('/')
     const firstPage = `${origin}/${bucket}?list-type=2&prefix=${encodeURIComponent(prefix.join('/'))}`
     const files: StoredFile[] = []
-    for (let url = firstPage; ;) {
+    for (let url = firstPage, bytes = 0; ;) {
       const page = String(await this.#request('GET', url))
+      bytes += page.length
+      if (bytes > S3_LISTING_BYTES_MAX)
+        throw unavailable(
+          'listingTooLong',
+          `the listing ${firstPage} has more than ${S3_LISTING_BYTES_MAX / 2 ** 20} MiB: keep fewer backups there, or use another target`,
+        )
       for (const entry of page.split('<Contents>').slice(1)) {
         const key = xmlText(entry, 'Key')
         if (isResticPath(key))

@@ -126,3 +126,20 @@ test('the listing of an S3 target has all pages, or fails', async (t) => {
   )
   await t.throwsAsync(files.list('index'), { code: 'listingIncomplete' })
 })
+
+test('the listing of an S3 target fails if its pages never end', async (t) => {
+  const padding = Buffer.alloc(32 * 2 ** 20, ' ')
+  let pages = 0
+  const server = createServer((_, response) => {
+    response.setHeader('connection', 'close')
+    response.write(`<IsTruncated>true</IsTruncated><NextContinuationToken>${++pages}</NextContinuationToken>`)
+    response.end(padding)
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => void server.close())
+  const url = `s3:http://127.0.0.1:${(server.address() as AddressInfo).port}/bucket`
+  await t.throwsAsync(repositoryFiles(BackupRepository.create({ url }), signal).list('data'), {
+    code: 'listingTooLong',
+  })
+  t.is(pages, 13)
+})

@@ -1,5 +1,5 @@
 // What has to hold for tasks and updates after every commit.
-import { type Service, type Task, TaskState, UpdateOrder, UpdateState } from '#proto'
+import { type Mount, MountType, type Service, type Task, TaskState, UpdateOrder, UpdateState } from '#proto'
 import {
   equal,
   isGlobal,
@@ -48,6 +48,8 @@ class Overlaps {
   readonly byHand = new Set<string>()
 }
 
+const isWritableVolume = ({ type, readonly }: Mount): boolean => type === MountType.VOLUME && !readonly
+
 function* slotDefects({ kind, object, old }: StoreEvent, sim: Simulation): Iterable<string> {
   const { startFirst, byHand } = sim.state(Overlaps)
   if (
@@ -60,16 +62,21 @@ function* slotDefects({ kind, object, old }: StoreEvent, sim: Simulation): Itera
   const service = view.get('service', object.serviceId)
   if (!service || isJob(service)) return
   if (object.replace !== null || object.move) byHand.add(service.id)
+  if (object.verification?.startsFirst && object.spec?.container?.mounts.some(isWritableVolume))
+    yield `${nameOf(object)} starts first although it can write to a volume`
   if (old?.desiredState === object.desiredState) return
   let count = 0
+  let startsFirst = startFirst.has(service.id)
   for (const task of view.tasksOfService(service.id)) {
     if (!isWanted(task) || placeOf(service, task) !== placeOf(service, object)) continue
     if (isInvalidNode(view.get('node', task.nodeId)) && task.nodeId !== '') byHand.add(service.id)
+    // A deploy chooses the order for its own tasks.
+    startsFirst ||= task.verification?.startsFirst === true
     const predecessor = view.get('task', task.predecessorId)
     if (!predecessor || !isWanted(predecessor)) count++
     else if (task.desiredState !== TaskState.TASK_READY) yield `${nameOf(task)} may start beside its predecessor`
   }
-  if (count > (byHand.has(service.id) ? 3 : startFirst.has(service.id) ? 2 : 1))
+  if (count > (byHand.has(service.id) ? 3 : startsFirst ? 2 : 1))
     yield `the slot of ${nameOf(object)} has ${count} wanted tasks`
 }
 
