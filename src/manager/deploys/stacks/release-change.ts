@@ -114,12 +114,12 @@ function compareService(comparison: Comparison, change: ServiceChange): ReleaseC
     return migration ? withCode('rehearsal', migration) : withCode('rolling', `no migration file has changed${scope}`)
   }
   if (hasNewImage || hasNewCommand || newFiles) {
-    // A third party's job may find the database in its files.
-    if (
-      !(isJob && !code?.ownsImage) &&
-      !writesVolume(spec) &&
-      !namesAnyOf(spec, comparison.specs.filter(writesVolume), manifest)
+    // An application with migration files changes its own schema, so a proxy in front of it does not. A job may ask it to.
+    const stores = comparison.specs.filter(
+      (other) => writesVolume(other) && (isJob || migrationsDigest(codeOf(manifest, other)) === ''),
     )
+    // A third party's job may find the database in its files.
+    if (!(isJob && !code?.ownsImage) && !writesVolume(spec) && !namesAnyOf(spec, stores, manifest))
       return withCode('rolling', `${name} uses no data of the project`)
     if (hasNewImage) return withCode('rehearsal', newImage)
     return withCode('cutover', newFiles ? `${newFiles} of ${name} has changed` : `the command of ${name} has changed`)

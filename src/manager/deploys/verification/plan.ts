@@ -11,6 +11,7 @@ import {
   UpdateVerification,
   VerifiedService,
 } from '#proto'
+import type { CheckoutJson } from '../../../common/api/project-plan.js'
 import { binarySize } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
 import { isUnverified } from '../../../common/rules/verification.js'
@@ -38,7 +39,7 @@ import type { ProjectPlan } from '../projects/plan.js'
 import { specsWith } from '../projects/removals.js'
 import { externalDatabases } from '../rehearsals/external-databases.js'
 import { namespaceOwners } from '../rehearsals/tunnels.js'
-import { compareReleases } from '../stacks/release-change.js'
+import { compareReleases, type NextRelease } from '../stacks/release-change.js'
 import { revisionsOf } from '../stacks/revisions.js'
 import { nameOf, runningDeployment, serviceNamed, servicesOf } from '../stacks/steps.js'
 
@@ -114,8 +115,11 @@ export function withVerification(input: VerificationInput, plan: ProjectPlan): P
     : plan.deployment?.manifest
   const superseded = runningDeployment(view, stack)?.verification
   const isResumed = changes.some(({ name }) => hasUnverifiedTask(view, serviceNamed(view, stack, name)))
-  const mayHaveMigrated =
-    mayMigrate(view, { stack, steps, specs, manifest }) || (isResumed && (superseded?.mayHaveMigrated ?? false))
+  const codeNotes = (JSON.parse(request.project?.checkout || '{}') as Partial<CheckoutJson>).CodeNotes
+  const cause =
+    migrationCause(view, { stack, steps, specs, manifest, notes: codeNotes }) ||
+    (isResumed && superseded?.mayHaveMigrated ? 'it continues a deploy that may have' : '')
+  const mayHaveMigrated = cause !== ''
   const notes: string[] = []
   const services = changes.flatMap((step) => {
     const service = serviceNamed(view, stack, step.name)
@@ -139,7 +143,8 @@ export function withVerification(input: VerificationInput, plan: ProjectPlan): P
   const stopped = services.filter(({ name }) => isStoppedFirst(serviceNamed(view, stack, name)!))
   if (mayHaveMigrated && stopped.length > 0 && options?.rollbackOnFailure && !options.rollbackTo)
     notes.push(
-      `This release may migrate the data, so ${listOf(stopped.map(({ name }) => name))} is rolled back only if it exits, or fails its check or /. Another page that fails makes the deploy exit with 1`,
+      `This release may migrate the data, since ${cause}`,
+      `  So it is rolled back only if a task of ${listOf(stopped.map(({ name }) => name))} exits, or fails its check or /. Another page that fails makes the deploy exit with 1`,
       '  To have the data undone too, run `shoal protect --size SIZE`. To name the migrations of your own code, run `shoal protect --migrations SERVICE=PATTERN`',
     )
   const verification = UpdateVerification.create({
@@ -169,21 +174,23 @@ interface Release {
   /** The stack's services after the steps. */
   readonly specs: readonly ServiceSpec[]
   readonly manifest: ProjectManifest | null | undefined
+  readonly notes: NextRelease['notes']
 }
 
-/** Whether the release may change the data so that the running one no longer fits. */
-function mayMigrate(view: ReadView, { stack, steps, specs, manifest }: Release): boolean {
+/** Says why the release may change the data so that the running one no longer fits, as text that follows "since"; "" if it cannot. */
+function migrationCause(view: ReadView, { stack, steps, specs, manifest, notes }: Release): string {
   const outside = externalDatabases(specs).map(({ spec }) => nameOf(spec))
   const hasData = outside.length > 0 || specs.some(writesVolume)
-  return steps.some((step) => {
-    if (step.action === StepAction.STEP_KEEP) return false
-    const change = compareReleases(view, { stack, changes: [step], manifest, otherChanges: steps })
-    if (!change) return false
+  for (const step of steps) {
+    const change = compareReleases(view, { stack, changes: [step], manifest, notes, otherChanges: steps })
+    if (!change) continue
     const hasMigrations = migrationsDigest(codeOf(manifest, step.spec!)) !== ''
     // Code with migration files has a database, also if only a file names it.
-    if (change.method !== 'rolling') return hasData || hasMigrations
-    return change.hasNewCode && !hasMigrations && outside.includes(step.name)
-  })
+    if (change.method !== 'rolling' && (hasData || hasMigrations)) return change.cause
+    if (change.hasNewCode && !hasMigrations && outside.includes(step.name))
+      return `${step.name} names an outside database, and has no migration files`
+  }
+  return ''
 }
 
 /** Whether the service runs the team's own code, and nothing that two of its tasks would share stands in the way. */

@@ -38,9 +38,9 @@ class Shop extends Checkout {
     cluster.state(Gateways).visitedPaths.push({ Route: 'shop.internal', Paths, ApiPaths: [], Pages })
   }
 
-  async create(web: object): Promise<this> {
+  async create(web: object, others = {}): Promise<this> {
     const volumes = 'volumes' in web ? { uploads: {} } : undefined
-    this.write({ 'compose.yaml': JSON.stringify({ name: 'shop', services: { web }, volumes }) })
+    this.write({ 'compose.yaml': JSON.stringify({ name: 'shop', services: { web, ...others }, volumes }) })
     for (const line of ['gateway enable', 'protect --domain web=shop.internal:80', 'deploy']) await this.succeed(line)
     return this
   }
@@ -132,7 +132,7 @@ test.serial('after a migration without an undo, only / rolls back, and another p
     const shop = await new Shop(sim).create(WITH_UPLOADS)
     shop.write({ 'app/migrations/2': 'b' })
     const root = await shop.release('root')
-    t.regex(root.output, /This release may migrate the data.*\n.*--size.*--migrations/)
+    t.regex(root.output, /This release may migrate the data, since \S*migrations\/2 is new.*\n.*\n.*--size/)
     t.deepEqual([root.status, shop.served], [1, ['1', '', '1']], root.output)
     shop.write({ 'app/migrations/3': 'c' })
     const cart = await shop.release('cart')
@@ -144,6 +144,19 @@ test.serial('after a migration without an undo, only / rolls back, and another p
     t.regex(starting.output, /status 503 after 15 minutes.*nothing is stopped or rolled back/s)
     await sim.clock.sleep(2000)
     t.deepEqual([starting.status, shop.serving()], [1, 'maintenance'])
+  }),
+)
+
+test.serial('new files of a server in front of code with migration files are no migration', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const shop = new Shop(sim)
+    shop.write({ 'public/app.css': 'a' })
+    const nginx = { image: BASE, restart: 'always', depends_on: ['web'], volumes: ['./public:/public:ro'] }
+    await shop.create(WITH_UPLOADS, { nginx })
+    shop.write({ 'public/app.css': 'b' })
+    const { status, output } = await shop.release('cart')
+    t.deepEqual([status, shop.served], [1, ['1', '', '1']], output)
+    t.notRegex(output, /may migrate/)
   }),
 )
 
