@@ -46,7 +46,8 @@ import { errorOfSteps, hasFailed, isWaiting, stepsOf } from '../stacks/steps.js'
 /** How long a rollback waits before it removes a project's failed service, in ms. The command reads its log meanwhile. */
 const LOG_READ_MS = 2000
 
-const KEEPS_RELEASE = 'nothing is rolled back, since the release may have migrated the data'
+const keptReleaseText = ({ stack }: Deployment): string =>
+  `nothing is rolled back, since the release may have migrated the data: if the earlier release still fits it, run \`shoal stack rollback ${stack}\``
 
 /** An action that the leader takes on a deployment. */
 export type Action =
@@ -172,7 +173,8 @@ function advanceServices(view: ReadView, deployment: Deployment, now: Timestamp)
   if (verification?.error) {
     const error = `service ${verification.failedService}: ${verification.error}`
     if (!verification.keepsRelease) return afterFailure(view, deployment, { cause: error, steps, now })
-    return end(view, deployment, deployment.options?.rollbackOnFailure ? `${error}\n${KEEPS_RELEASE}` : error, null)
+    const text = deployment.options?.rollbackOnFailure ? `${error}\n${keptReleaseText(deployment)}` : error
+    return end(view, deployment, text, null)
   }
 
   if (deployment.state === DeploymentState.DEPLOYMENT_ROLLING_BACK)

@@ -6,6 +6,7 @@ import {
   type DeploymentStep,
   type Meta,
   MountType,
+  type ProjectCode,
   RollbackWindow,
   type ServiceSpec,
   StepAction,
@@ -13,7 +14,7 @@ import {
 import type { ClusterMs } from '../../../common/index.js'
 import { DECLARED_IMAGE_LABEL } from '../../../common/rules/project-images.js'
 import { SOURCE_LABEL } from '../../../common/rules/source-label.js'
-import { clusterMs, equal, isScheduledUpdate, managersSupport, stackOf } from '../../objects/index.js'
+import { clusterMs, equal, isScheduledUpdate, managersSupport, runsOnce, specName, stackOf } from '../../objects/index.js'
 import { codeOf, migrationsDigest } from '../../releases/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { stackVolumes, VolumeIndex } from '../../volume-model/index.js'
@@ -36,10 +37,15 @@ export function plannedRollbackWindow(
   if (!record || !project?.manifest || !managersSupport(view, 'automatic-rollback')) return null
   // Otherwise a visitor who causes errors could keep each fix out.
   if (record.automaticRollback) return null
-  // The data may have the new release's migrations from a deploy that has failed.
+  // A job keeps the code of a deploy that has failed, so the record has other code for it.
+  const runningCode = (spec: ServiceSpec): ProjectCode | undefined =>
+    runsOnce(spec)
+      ? record.manifest?.code.find(({ service }) => service === specName(spec))
+      : codeOf(record.manifest, spec)
+  // The data may have the new release's migrations from such a deploy.
   const keepsMigrations = ({ action, spec, previousSpec }: DeploymentStep): boolean =>
     action !== StepAction.STEP_UPDATE ||
-    migrationsDigest(codeOf(record.manifest, previousSpec!)) === migrationsDigest(codeOf(project.manifest, spec!))
+    migrationsDigest(runningCode(previousSpec!)) === migrationsDigest(codeOf(project.manifest, spec!))
   return steps.every(keepsMigrations) ? RollbackWindow.create() : null
 }
 

@@ -24,6 +24,7 @@ import {
   isRunning,
   isWanted,
   managersSupport,
+  NANOS_PER_MS,
   replacementOrder,
   runsOnce,
   usesGateway,
@@ -137,7 +138,7 @@ export function withVerification(input: VerificationInput, plan: ProjectPlan): P
     return VerifiedService.create({
       name: step.name,
       startsFirst: mayStartFirst && !shortage,
-      startLimitMs: options?.timeoutMs ?? startLimitMs(view, stack, service),
+      startLimitMs: options?.timeoutMs ?? Math.max(startLimitMs(view, stack, service), startPeriodMs(spec)),
     })
   })
   const stopped = services.filter(({ name }) => isStoppedFirst(serviceNamed(view, stack, name)!))
@@ -229,6 +230,9 @@ function resourceShortage({ view, memory }: VerificationInput, service: Service,
   }
   return ''
 }
+
+const startPeriodMs = ({ task }: ServiceSpec): number =>
+  Math.ceil(Number(task?.container?.healthcheck?.startPeriod ?? 0) / NANOS_PER_MS)
 
 /** Returns how long a new task may take to answer, in ms. Without a measured start of its service, the project's last restart counts. */
 function startLimitMs(view: ReadView, stack: string, service?: Service): number {

@@ -95,7 +95,7 @@ test.serial('a release that does not answer as the running one reaches no visito
   }),
 )
 
-test.serial('a start may take three times as long as the last one, or the --wait-timeout', (t) =>
+test.serial('a start may take three times as long as the last one, the start period, or the --wait-timeout', (t) =>
   simulate({ hosts: ['m1'] }, async (sim) => {
     const shop = await new Shop(sim).create(CODE)
     t.is((await shop.release('slower')).status, 1)
@@ -103,6 +103,9 @@ test.serial('a start may take three times as long as the last one, or the --wait
     t.deepEqual([(await shop.release('slower')).status, shop.served], [0, ['slow', 'slower']])
     await shop.release('2')
     t.is((await shop.release('slower', 'deploy --wait-timeout 120')).status, 0)
+    await shop.release('3')
+    await shop.create({ ...CODE, healthcheck: { test: 'true', start_period: '2m' } })
+    t.is((await shop.release('slower')).status, 0)
   }),
 )
 

@@ -57,6 +57,18 @@ export const LATE_FAILURES = {
       await expectOnlyAlert(sim, shop, 'still errors')
     },
   },
+  job: {
+    title: 'a release is rolled back also if a job still has the code of a refused one',
+    async run(sim) {
+      const shop = await Shop.deploy(sim, { hasJob: true })
+      shop.behave = (_, code) => (code === 'refused' ? { pages: { '/': 500 } } : undefined)
+      assert.equal((await shop.release('refused')).status, 1)
+      await sim.clock.sleep(40_000)
+      succeeded(await shop.release('errors'))
+      await expectRollback(sim, shop, 'first')
+      assert.match(await shop.status(), /rolled back automatically/)
+    },
+  },
   proxy: {
     title: 'behind an unchanged proxy, a slow good release stays, and a new leader rolls a slow bad one back',
     hosts: ['m1', 'm2', 'm3'],

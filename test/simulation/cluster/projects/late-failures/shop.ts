@@ -17,6 +17,8 @@ export interface ShopOptions {
   /** Whether an unchanged nginx, `web`, has the domain, and passes its requests to `app`. Otherwise `app` has it. */
   readonly hasProxy?: boolean
   readonly hasWorker?: boolean
+  /** Whether the job `migrate` has the code too, and runs before `app`. */
+  readonly hasJob?: boolean
   /** More keys of `app`, and more flags for `shoal protect`. */
   readonly app?: object
   readonly flags?: string
@@ -52,7 +54,13 @@ export class Shop extends Checkout {
   ) {
     const code = { build: 'app', restart: 'always', environment: ['V'] }
     const services = {
-      app: { ...code, volumes: ['uploads:/uploads'], ...options.app },
+      app: {
+        ...code,
+        volumes: ['uploads:/uploads'],
+        ...(options.hasJob && { depends_on: { migrate: { condition: 'service_completed_successfully' } } }),
+        ...options.app,
+      },
+      ...(options.hasJob && { migrate: { ...code, restart: 'no' } }),
       ...(options.hasProxy && { web: { image: NGINX, restart: 'always', depends_on: ['app'] } }),
       ...(options.hasWorker && { worker: code }),
     }
@@ -66,6 +74,7 @@ export class Shop extends Checkout {
     for (const image of [BASE, NGINX]) cluster.registry.publish(image)
     cluster.programs.push((container) => {
       const service = container.service.split('_').at(-1)!
+      if (service === 'migrate') return { listenMs: Infinity, runMs: 1000, exitCode: 0 }
       return this.behave(service, codeOf(container)) ?? { listenMs: service === 'worker' ? Infinity : 0 }
     })
     cluster.clock.every(READING_MS, () => this.#visit())
