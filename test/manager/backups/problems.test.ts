@@ -1,5 +1,6 @@
 import { BackupResult, TaskReadiness } from '#proto'
 import { downtimeProblems } from '../../../src/manager/backups/downtime-problems.js'
+import { clusterMs } from '../../../src/manager/objects/index.js'
 import { nodeUnavailability } from '../../../src/manager/volume-model/availability.js'
 import { VolumeIndex } from '../../../src/manager/volume-model/volume-index.js'
 import { type BackupScript, HOURLY, MINUTE, SNAPSHOT, testBackups } from './script.js'
@@ -26,7 +27,7 @@ for (const [suspendedMs, limitMs] of [
         status: { ...task.status!, appliedAt: tx.now, readiness: TaskReadiness.READINESS_SUSPENDED },
       })
     })
-    const after = (ms: number) => downtimeProblems(c.store.view(), c.now() + ms)
+    const after = (ms: number) => downtimeProblems(c.store.view(), c.now() + ms, clusterMs(c.store.now()) + ms)
     t.deepEqual(after(limitMs - 1000), [])
     t.like(after(limitMs + 1000), [
       { kind: 'backup_downtime', isCritical: true, remedy: 'to resume it now: shoal backup cancel db' },
