@@ -88,8 +88,8 @@ export function isUnchanged(
 function isSwarmRequest(request: FastifyRequest, noun: string): boolean {
   if (noun === 'network')
     return bodyField(request.body, 'Driver') === 'overlay' || bodyField(request.body, 'Scope') === 'swarm'
-  if (noun === 'volume' || noun === 'image') return request.routeOptions.url?.startsWith('/shoal/') ?? false
-  return noun !== 'plugin' && noun !== 'build'
+  if (['volume', 'image', 'build'].includes(noun)) return request.routeOptions.url?.startsWith('/shoal/') ?? false
+  return noun !== 'plugin'
 }
 
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : '')

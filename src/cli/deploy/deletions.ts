@@ -6,7 +6,7 @@ import { isBackupKeyFile } from '../backup-key-files.js'
 import { stackPath } from '../stack/history.js'
 import { checkoutOrigin } from './checkout-origin.js'
 import { FILES_ROOT } from './classify-mounts.js'
-import type { DataSource, DeployContext } from './contract.js'
+import type { DataSource, DeployContext, OmittedFiles } from './contract.js'
 import type { ScannedSource } from './data-source.js'
 import type { Definition } from './definition.js'
 import type { TrackedDirectory } from './git.js'
@@ -50,8 +50,10 @@ export async function describeDeletions(
 
 function compareWritable({ source, json, git }: ScannedSource): ComparedDirectory {
   const { Path, Parts, Followed, MissingFile, HasFileList, Exists } = json
+  const pointed = pointedDigests(source)
   const changed = Parts.filter(
-    ({ Name, Reason, Digest, SentDigest }) => Reason !== 'replace' && isChange(Name, Digest, SentDigest),
+    ({ Name, Reason, Digest, SentDigest }) =>
+      Reason !== 'replace' && isChange(Name, pointed.get(Name) ?? Digest, SentDigest),
   )
   const missing = Parts.flatMap(({ Name, IsRemoved }) => (IsRemoved ? Name : []))
   // Without the list of the sent files, any of them may be among those that git has not checked out.
@@ -74,24 +76,28 @@ async function compareReadOnly(
 ): Promise<ComparedDirectory> {
   const git = trackedSource(source, project.directory)
   const uncompared = { ...git, path: json.Path, isIncomplete: false, changedPaths: [] }
-  if (source.fileName) return { ...uncompared, isIncomplete: git.notCheckedOut.length > 0 }
   const { Version, SizeBytes = 0 } = record?.Manifest.Paths.find(({ Source }) => Source === json.Repository) ?? {}
-  const hasShrunk = json.FileCount > 0 && 2 * json.SizeBytes < SizeBytes
+  const hasShrunk = !source.fileName && json.FileCount > 0 && 2 * json.SizeBytes < SizeBytes
   if (!Version || json.SameVersions.includes(Version) || (!hasShrunk && git.notCheckedOut.length === 0))
-    return uncompared
+    return { ...uncompared, isIncomplete: Boolean(source.fileName) && git.notCheckedOut.length > 0 }
   const { Files } = await api.get<{ Files: ProjectFilesJson[] }>(`${stackPath(project.name)}/files`, {
     contents: Version,
   })
   const sent = new Map(
     Files.flatMap(({ Contents = [] }) => Contents).map(([path, digest]) => [path.slice(FILES_ROOT.length + 1), digest]),
   )
+  const pointed = pointedDigests(source)
+  if (source.fileName) {
+    const isOther = sent.values().some((digest) => isChange(source.fileName!, pointed.get('') ?? '', digest))
+    return { ...uncompared, isIncomplete: true, changedPaths: isOther ? [json.Path] : [] }
+  }
   const path = resolveSource(source, project.directory)
   const own = await listFiles(
     { ...source, path, excludes: exclusionsOf(source), excludesFile: isBackupKeyFile },
     signal,
   )
   // A directory with too many files to compare has more than a clone's placeholders.
-  const hasChanged = !own || [...own].some(([name, digest]) => isChange(name, digest, sent.get(name) ?? ''))
+  const hasChanged = !own || [...own, ...pointed].some(([name, digest]) => isChange(name, digest, sent.get(name) ?? ''))
   const missing = [...sent.keys()].filter((name) => !own?.has(name))
   return {
     ...uncompared,
@@ -99,6 +105,10 @@ async function compareReadOnly(
     changedPaths: hasChanged ? [json.Path] : [],
   }
 }
+
+/** Returns the digests of the files that have only their LFS pointer, by their names. */
+const pointedDigests = ({ tracked }: OmittedFiles): Map<string, string> =>
+  new Map((tracked ?? []).flatMap(({ name, pointedDigest }) => (pointedDigest ? [[name, pointedDigest]] : [])))
 
 const hasPointers = ({ tracked }: DataSource): boolean =>
   Boolean(tracked?.some(({ kind, isCheckedOut }) => kind === 'lfs' && !isCheckedOut))

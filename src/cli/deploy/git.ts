@@ -4,6 +4,7 @@ import { existsSync, lstatSync, readdirSync, readFileSync, type Stats } from 'no
 import { basename, dirname, join, relative } from 'node:path'
 import type { ManifestJson } from '../../common/api/project.js'
 import { isWithin, overlap } from '../../common/rules/mount-paths.js'
+import { digestOfHex } from '../../common/rules/source-files.js'
 
 /**
  * Returns the commit that is checked out, and whether tracked files differ from it. The result is empty outside a
@@ -29,6 +30,8 @@ export interface TrackedPath {
   readonly kind: 'file' | 'lfs' | 'submodule'
   /** False outside a sparse checkout, for a submodule that is not initialized, and for a file that has only its LFS pointer. */
   readonly isCheckedOut: boolean
+  /** Of an LFS pointer: the `fileDigest` of the file that it stands for, as far as the contents decide that. */
+  readonly pointedDigest?: string
 }
 
 /** Lists what git tracks in a directory and its submodules, or of one file. Null outside a repository, and without git. */
@@ -45,19 +48,22 @@ export function trackedPaths(directory: string): TrackedPath[] | null {
       return [{ name, kind: 'submodule', isCheckedOut }, ...inner.map((p) => ({ ...p, name: join(name, p.name) }))]
     }
     if (skipsWorktree && !statsOf(path)) return [{ name, kind: 'file', isCheckedOut: false }]
-    return [
-      lfsFiles.has(path)
-        ? { name, kind: 'lfs', isCheckedOut: !isLfsPointer(path) }
-        : { name, kind: 'file', isCheckedOut: true },
-    ]
+    if (!lfsFiles.has(path)) return [{ name, kind: 'file', isCheckedOut: true }]
+    const pointedDigest = readLfsPointer(path)
+    return [{ name, kind: 'lfs', isCheckedOut: pointedDigest === null, ...(pointedDigest && { pointedDigest }) }]
   })
 }
 
-/** As in the specification of Git LFS, a pointer has less than 1024 bytes, and begins with its version. */
-function isLfsPointer(path: string): boolean {
+/**
+ * Returns the digest that a pointer names, or null for another file. As in the specification of Git LFS, a pointer has less than
+ * 1024 bytes, and begins with its version.
+ */
+function readLfsPointer(path: string): string | null {
   const stats = statsOf(path)
-  if (!stats?.isFile() || stats.size >= 1024) return false
-  return readFileSync(path, 'latin1').startsWith('version https://git-lfs.github.com/spec/')
+  const text = stats?.isFile() && stats.size < 1024 ? readFileSync(path, 'latin1') : ''
+  if (!text.startsWith('version https://git-lfs.github.com/spec/')) return null
+  const [, sha256, size] = /^oid sha256:(\w+)\s+size (\d+)/m.exec(text) ?? []
+  return sha256 ? digestOfHex(sha256, Number(size)) : ''
 }
 
 /** Lists the files in a directory and its submodules whose names begin with ".env", and that git ignores. */

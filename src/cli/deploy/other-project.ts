@@ -19,13 +19,13 @@ export function checkRepository(checkout: LocalCheckout, record: ProjectRecordJs
   )
 }
 
-/** @throws Exit if another checkout than the last would replace all domains of the stack */
+/** @throws Exit if another checkout than the last would replace all domains of the stack, or remove them with an unknown history */
 export function checkDomains(
-  { role }: LocalCheckout,
+  checkout: LocalCheckout,
   { project, existing, plan }: PlannedStack,
-  prunes: boolean,
+  { record, prunes }: { readonly record: ProjectRecordJson | null; readonly prunes: boolean },
 ): void {
-  if (role !== 'other') return
+  if (checkout.role !== 'other') return
   const replaced = new Set([
     ...plan.services.map(({ spec }) => spec.Name),
     ...(prunes ? plan.orphans : []).map(({ Spec }) => Spec.Name),
@@ -36,10 +36,12 @@ export function checkDomains(
     ...plan.services.map(({ spec }) => spec),
     ...deployed.filter(({ Name }) => !replaced.has(Name)),
   ])
-  if (before.size === 0 || after.size === 0 || !before.isDisjointFrom(after)) return
+  if (before.size === 0 || !before.isDisjointFrom(after)) return
+  if (after.size === 0 && (!record?.Manifest.GitCommit || sharesHistory(checkout, record))) return
+  const change = after.size > 0 ? `replace that with ${nameList([...after])}` : 'leave it without a domain'
   throw new Exit(
     1,
-    `another checkout has deployed stack ${project.name} with ${nameList([...before])}, and this one would replace that with ${nameList([...after])}: if this is another project, give it ${OWN_NAME}. To change the stack's domains, add --allow-stale`,
+    `another checkout has deployed stack ${project.name} with ${nameList([...before])}, and this one would ${change}: if this is another project, give it ${OWN_NAME}. To change the stack's domains, add --allow-stale`,
   )
 }
 

@@ -10,6 +10,7 @@ import { envPath } from '../compose/stored-env.js'
 import { ago } from '../format/units.js'
 import { readAssignments, readEnvFiles } from './input.js'
 import { localVariables } from './local-env.js'
+import { checkRepository } from './repository.js'
 
 type Flags = Pick<ProjectFlags, 'file' | 'projectName' | 'projectDirectory'>
 
@@ -82,6 +83,7 @@ async function openProject(cli: Cli, flags: Flags): Promise<Target> {
     throw new Exit(1, "no Compose file found: run the command in the project's directory, or name the project with -p")
   await context.keepResolvedDirectory()
   const stack = context.projectName()
+  if (!flags.projectName) await checkRepository(context, stack)
   return { context, stack, env: await (await cli.api()).get<StackEnvJson>(envPath(stack)) }
 }
 

@@ -50,7 +50,10 @@ export const isContentDigest = (digest: string): boolean => digest.includes('-sh
 
 /** Formats a `fileDigest`. */
 export const digestText = (hash: Hash, { size, mode }: { readonly size: number; readonly mode: number }): string =>
-  `${size}-${hash.digest('hex').slice(0, 24)}${size > 0 && mode & 0o100 ? 'x' : ''}`
+  `${digestOfHex(hash.digest('hex'), size)}${size > 0 && mode & 0o100 ? 'x' : ''}`
+
+/** Formats the `fileDigest` of a file that is not executable, from the SHA-256 of its contents. */
+export const digestOfHex = (sha256: string, size: number): string => `${size}-${sha256.slice(0, 24)}`
 
 export const sizeOfDigest = (digest: string): number => Number.parseInt(digest, 10) || 0
 

@@ -82,7 +82,13 @@ export async function pushBlob(
       place = mount.place ?? place
       break
     }
-  const sent = !isPlain && (await store.blobs.has(blob.digest)) ? blob : await pack()
+  const hasBlob = await store.blobs.has(blob.digest)
+  // The files of a base image's uncompressed layer give another tar, if another program has written that.
+  const orBlob = (error: unknown): Descriptor => {
+    if (hasBlob && ShoalError.from(error).code === 'layerChanged') return blob
+    throw error
+  }
+  const sent = hasBlob && !isPlain ? blob : await pack().catch(orBlob)
   const onSent = (bytes: number): void => progress.advance('Pushing', bytes, sent.size)
   await upload(store, repository, sent, { onSent, ...(place && { place }) }, signal)
   progress.setStatus('Pushed')

@@ -23,6 +23,9 @@ testOn('m1', 'another repository does not take a stack', async (t, sim) => {
   await acme.clone('--depth=1').succeed('deploy')
   for (const line of ['deploy', 'deploy --yes', 'deploy --dry-run'])
     t.regex(await refusal(zeta.laptop, line), /from another repository.*a name of its own.*--allow-stale/, line)
+  t.regex(await refusal(zeta.laptop, 'env set KEY=zeta'), /from another repository.*add -p shop$/m)
+  t.deepEqual(sim.view().list('stackEnv'), [])
+  await zeta.laptop.succeed('env ls -p shop')
   await zeta.laptop.succeed('deploy -p zeta')
   await zeta.laptop.succeed('deploy --allow-stale')
   t.regex(await refusal(acme.laptop, 'deploy'), /from another repository/)
@@ -41,6 +44,15 @@ testOn('m1', 'only the last checkout replaces all domains of a stack', async (t,
   zeta.write(site('y.internal:80'))
   await zeta.succeed('deploy')
   await acme.succeed('deploy --allow-stale')
+})
+
+testOn('m1', 'only a checkout that is known to be of the same repository removes all domains', async (t, sim) => {
+  const acme = new Repository(sim, composeFile({ web: { ...SERVER, labels: { 'shoal.domain': 'a.internal:80' } } }))
+  await acme.laptop.succeed('deploy')
+  const zeta = new Repository(sim, composeFile({ web: SERVER }))
+  t.regex(await refusal(zeta.clone('--depth=1'), 'deploy --yes'), /would leave it without a domain.*a name of its own/)
+  acme.laptop.commit(composeFile({ web: SERVER }))
+  await acme.clone().succeed('deploy --yes')
 })
 
 testOn('m1', 'a new stack is pointed to another only from its repository or directory', async (t, sim) => {
@@ -183,7 +195,10 @@ for (const mount of [
     const ci = repository.clone()
     ci.edit({ 'site/a.jpg': lfsPointer('picture') })
     t.regex(await ci.succeed('deploy'), /WARNING: .* is incomplete here.* LFS objects/)
-    ci.edit({ 'site/page': '2' })
+    ci.edit({ 'site/a.jpg': lfsPointer('another') })
+    // A single writable file is compared with nothing.
+    if (!mount.endsWith('.jpg')) t.regex(await refusal(ci, 'deploy'), /has changed files, but is incomplete here/)
+    ci.edit({ 'site/a.jpg': lfsPointer('picture'), 'site/page': '2' })
     t.is((await ci.run('deploy')).status, mount.includes('.jpg') ? 0 : 1)
     t.is(fileOf(sim, '/app/site/a.jpg'), 'picture')
   })
