@@ -1,7 +1,9 @@
+import { hash } from 'node:crypto'
 import { existsSync, lstatSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import test from 'ava'
+import { MEDIA } from '../../src/runtime/registry/media-types.js'
 import { busyboxTar, importTar, newHost, recorder, startRegistry, statuses, streamOf, tarOf } from './image-kit.js'
 
 test('an imported image is pushed, pulled elsewhere with the same id and digest, and prepared as overlay directories', async (t) => {
@@ -168,4 +170,30 @@ test('a layer that came unpacked, and that the registry has packed otherwise, is
   t.is((await c.images.pull(name('other:1'), {})).id, base.id)
   t.deepEqual(await c.images.load(await b.images.save([name('made:1')]), {}), [name('made:1')])
   t.is((await c.images.get(name('made:1'))).id, made.id)
+})
+
+test("an image is pushed whose base has another program's uncompressed layer", async (t) => {
+  const registry = await startRegistry(t)
+  const [a, b] = [await newHost(t), await newHost(t)]
+  // GNU tar pads its archives.
+  const tar = Buffer.concat([busyboxTar(), Buffer.alloc(10_240)])
+  const { id, rawConfig } = await importTar(a, tar, 'base:1')
+  const url = `http://${registry.host}/v2/base`
+  const put = async (body: Buffer<ArrayBuffer>, mediaType: string) => {
+    const digest = `sha256:${hash('sha256', body)}`
+    const { headers } = await fetch(`${url}/blobs/uploads/`, { method: 'POST' })
+    await fetch(`${new URL(headers.get('location')!, url)}&digest=${digest}`, { method: 'PUT', body })
+    return { mediaType, digest, size: body.length }
+  }
+  const config = await put(Buffer.from(rawConfig), MEDIA.ociConfig)
+  const body = JSON.stringify({ schemaVersion: 2, config, layers: [await put(tar, MEDIA.ociLayer)] })
+  await fetch(`${url}/manifests/1`, { method: 'PUT', headers: { 'content-type': MEDIA.ociManifest }, body })
+  await b.images.pull(`${registry.host}/base:1`, {})
+  await b.snapshots.prepare('c', id)
+  await b.snapshots.withMounted('c', async (root) => writeFileSync(join(root, 'new'), 'new'))
+  // The base's registry would mount the layer.
+  const reference = `${(await startRegistry(t)).host}/made:1`
+  const made = await b.images.commit({ container: 'c', command: '', image: id, config: {}, reference })
+  await b.images.push(reference, {})
+  t.is((await a.images.pull(reference, {})).id, made.id)
 })

@@ -235,7 +235,8 @@ async function planDeployment(laidOut: LaidOutProject, output: Output): Promise<
   const { Manifest } = laidOut.body
   const body = { ...laidOut.body, Manifest: layout.VerifiesUpdates ? withStartFirst(Manifest!, project) : Manifest }
   const planned = await planServices(run, project)
-  if (!deploy.flags.allowStale && !definition.copy) checkDomains(checkout, planned, { record: definition.record, prunes: Boolean(run.flags.prune) })
+  if (!deploy.flags.allowStale && !definition.copy)
+    checkDomains(checkout, planned, { record: definition.record, prunes: Boolean(run.flags.prune) })
   checkLostVariables(definition, planned.plan)
   // The warning about a renamed project comes first, since it explains why the managers find the project's ports and
   // domains in use.

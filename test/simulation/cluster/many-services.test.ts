@@ -8,7 +8,7 @@ import { annotations, create, createService, removeService, type ServiceOptions,
 import { runScript, ScriptedCluster } from './scripted-cluster.js'
 
 const IDLE_SERVICES = 60
-const CHANGES = 30
+const CHANGES = 40
 
 const options = (n: number, replicas: number): ServiceOptions => ({
   replicas,

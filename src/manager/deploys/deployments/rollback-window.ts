@@ -14,7 +14,15 @@ import {
 import type { ClusterMs } from '../../../common/index.js'
 import { DECLARED_IMAGE_LABEL } from '../../../common/rules/project-images.js'
 import { SOURCE_LABEL } from '../../../common/rules/source-label.js'
-import { clusterMs, equal, isScheduledUpdate, managersSupport, runsOnce, specName, stackOf } from '../../objects/index.js'
+import {
+  clusterMs,
+  equal,
+  isScheduledUpdate,
+  managersSupport,
+  runsOnce,
+  specName,
+  stackOf,
+} from '../../objects/index.js'
 import { codeOf, migrationsDigest } from '../../releases/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { stackVolumes, VolumeIndex } from '../../volume-model/index.js'

@@ -2,10 +2,10 @@
 import { type Task, VerificationState } from '#proto'
 import { awaitsResponse } from '../../../common/rules/startup.js'
 import { isUnverified } from '../../../common/rules/verification.js'
-import { isReady, isRunning, stackOf } from '../../objects/index.js'
+import { isReady, isRunning } from '../../objects/index.js'
 import { verifyingDeployment } from '../../project-policy/index.js'
 import type { ReadView, Store } from '../../store/index.js'
-import { writeEach } from '../stacks/steps.js'
+import { servicesOf, writeEach } from '../stacks/steps.js'
 import { isOutdated, isReadyOnNode } from './progress.js'
 
 const { VERIFICATION_PASSED, VERIFICATION_FAILED } = VerificationState
@@ -14,8 +14,8 @@ const { VERIFICATION_PASSED, VERIFICATION_FAILED } = VerificationState
 export function releaseLeftoverTasks(store: Store): Promise<void> {
   const view = store.view()
   const due = view
-    .list('service')
-    .filter(({ spec }) => view.get('projectRecord', stackOf(spec)))
+    .list('projectRecord')
+    .flatMap(({ id }) => servicesOf(view, id))
     .flatMap(({ id }) => view.tasksOfService(id).filter((task) => dueState(view, task) !== null))
   return writeEach(store, due, (tx, { id }) => {
     const task = tx.get('task', id)
