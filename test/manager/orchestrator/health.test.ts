@@ -133,7 +133,7 @@ test("a deployer's failed update does not bring back a mount that an administrat
     UpdateRequest.create({
       id,
       version: meta!.version,
-      spec: AnySpec.create({ service: withContainer(spec!, { image: 'bad' }) }),
+      spec: AnySpec.create({ service: withContainer(spec!, { image: 'worse' }) }),
     }),
     Caller.create({ user: 'ci', role: UserRole.DEPLOYER, stacks: ['shop'] }),
   )

@@ -332,6 +332,14 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     spec: proto.GatewaySpec.create({ constraints: ['node.hostname == w1'] }),
     binding: { nodeIds: [] },
   }),
+  gateway_ignores_options: all(
+    gateway({ maintenance: [{ stack: 'shop', allow: [], sinceMs: 0 }] }),
+    reports('m1', { features: [] }),
+  ),
+  stack_in_maintenance: gateway({ maintenance: [{ stack: 'shop', allow: [], sinceMs: 0 }] }),
+  release_rolled_back: fields('projectRecord', proto.ProjectRecord.create({ id: 'shop' }), {
+    automaticRollback: proto.AutomaticRollback.create({ failedRevision: 2, targetRevision: 1, hasEnded: true }),
+  }),
   gateway_cannot_hold: all(
     domain({ routes: [proto.DomainRoute.create({ serviceId: 'web', holdLimitMs: 30_000 })] }),
     labelled({ 'shoal.domain.hold': '30s' }),
