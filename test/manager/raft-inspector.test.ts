@@ -14,7 +14,7 @@ import {
 } from '#proto'
 import { raftLogJson, raftManagersJson } from '../../src/api/convert/raft.js'
 import { raftText } from '../../src/cli/swarm/raft.js'
-import { runAtOnce, ShoalError, systemClock, unavailable, unimplemented } from '../../src/common/index.js'
+import { runAtOnce, ShoalError, systemClock, unavailable } from '../../src/common/index.js'
 import type { InspectedManager } from '../../src/manager/index.js'
 import { CHANGES_MAX, EntrySummarizer } from '../../src/manager/raft-entries.js'
 import { createStore } from '../../src/manager/store/index.js'
@@ -99,9 +99,8 @@ test('a large entry is cut short, and an entry that is not committed is marked',
   t.regex(text, /\n1 +1 +yes +no-op .*\n(2 +1 +no +remove +task +a\\x1b\n){100}2 +1 +no .*\(7 more\)\n$/)
 })
 
-test('a manager of the previous release has the role and term that the others know', (t) => {
+test('a manager that does not answer has only what the leader knows of it', (t) => {
   const member = (nodeId: string) => ({ raftId: 1, nodeId, address: `${nodeId}:2377`, learner: false })
-  const old = unimplemented('grpc12', 'The server does not implement the method Inspect')
   const managersOf = (...results: InspectedManager['result'][]) =>
     raftManagersJson(
       results.map((result, i) => ({ member: member(`m${i + 1}`), result })),
@@ -109,13 +108,12 @@ test('a manager of the previous release has the role and term that the others kn
     )
   const followers = ['m2', 'm3'].map((nodeId) => ({ nodeId, matchIndex: 9, isReachable: nodeId === 'm2' }))
   const leader = RaftInspection.create({ role: 'leader', term: 4, leader: member('m1'), followers })
-  t.like(managersOf(leader, old, unavailable('grpc4', 'Deadline exceeded')), [
+  const follower = RaftInspection.create({ role: 'follower', term: 4, leader: member('m1') })
+  t.like(managersOf(leader, follower, unavailable('grpc4', 'Deadline exceeded')), [
     { State: 'up', Role: 'leader', Error: undefined },
-    { State: 'up', Role: 'follower', Term: 4, Leader: 'm1', MatchIndex: 9, CommitIndex: undefined },
+    { State: 'up', Role: 'follower', Term: 4, Leader: 'm1', MatchIndex: 9 },
     { State: 'unreachable', Role: undefined, MatchIndex: 9, Error: 'it did not answer in time' },
   ])
-  const follower = RaftInspection.create({ role: 'follower', term: 5, leader: member('m3') })
-  t.like(managersOf(leader, follower, old, old).slice(2), [{ Role: 'leader', Term: 5 }, { Role: undefined }])
   const own = { Role: 'follower', Term: 5, CommitIndex: 9, AppliedIndex: 8, LeaderAddr: 'm3:2377' }
   t.regex(raftText(own), /\nself +up +follower +5 +- +9 +8 +m3:2377\n$/)
 })

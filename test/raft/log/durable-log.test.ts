@@ -438,10 +438,10 @@ test('keys and records of a later format are refused with the version to use, no
   await (await open(dir, FRESH)).close()
   const path = join(dir, 'keys.json')
   const before = readFileSync(path, 'utf8')
-  const body = JSON.stringify({ ...JSON.parse(before.slice(65)), format: 6 })
+  const body = JSON.stringify({ ...JSON.parse(before.slice(65)), format: 7 })
   writeFileSync(path, `${createHash('sha256').update(body).digest('hex')} ${body}\n`)
   await t.throwsAsync(open(dir), {
-    message: `raft state ${path} has format 6, this shoald reads format 5: use the version of Shoal that wrote it, or a later one`,
+    message: `raft state ${path} has format 7, this shoald reads format 6: use the version of Shoal that wrote it, or a later one`,
   })
   writeFileSync(path, before)
   const log = await open(dir)

@@ -64,8 +64,8 @@ async function send(sim: Simulation, host: Host, { lateMs, streamMs }: Timing = 
       .containers(CARTS)
       .find((c) => c.isHealthy && !c.isFenced && sim.network.connects(host.name, c.host.name))
     const id = sim.next('request')
-    // The gateways take turns, so each gets both kinds.
-    const isWrite = !sim.state(Requests).areReadOnly && id % 7 > 1
+    // The gateways take turns, so each gets both kinds. Each has only one late request, which has to write.
+    const isWrite = !sim.state(Requests).areReadOnly && (lateMs !== undefined || id % 7 > 1)
     if (!process?.isAlive || !container) return null
     if (isWrite && !appendWrite(container.mounts.get(CARTS), id, FILE)) return null
     const { copyId } = container.task.volumes[0]!
@@ -114,8 +114,8 @@ const lossless: Check = {
   },
 }
 
-const otherGateway = ({ sim, home, standby }: Pair): Host =>
-  sim.hosts.find((host) => host.proxy.process && host !== home && host !== standby) ?? home
+const otherGateway = ({ sim, home, standby }: Pair, spared?: Host): Host =>
+  sim.hosts.find((host) => host.proxy.process && ![home, standby, spared].includes(host)) ?? home
 
 async function cutOffGateway(pair: Pair, ms: number): Promise<void> {
   const { unreachableIds } = otherGateway(pair).proxy
@@ -160,12 +160,12 @@ export const BARRIER_FAULTS: Record<string, (pair: Pair, ms: number) => Promise<
   // The standby has heard the gateway for long enough by then.
   'late responses after home loss and gateway daemon crash': async (pair, ms) => {
     const { sim, home } = pair
-    const gateway = otherGateway(pair)
     const crashMs = home.leases.renewedMs(carts(sim).lease!.id) + 19_200 + ms - sim.time.now
     sendThroughAll(sim, { lateMs: 35_000 })
     await Promise.all([
       home.powerOff(OUTAGE_MS),
-      sim.clock.sleep(Math.max(0, crashMs)).then(() => gateway.killDaemon(30_000)),
+      // A crash of the leader would delay the failover until the standby has missed the gateway.
+      sim.clock.sleep(Math.max(0, crashMs)).then(() => otherGateway(pair, sim.leader()).killDaemon(30_000)),
     ])
   },
 }
