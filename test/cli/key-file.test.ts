@@ -36,16 +36,19 @@ test.serial('a key file is private and never overwritten, and a key that cannot 
   t.deepEqual([readFileSync(path, 'utf8'), printed], ['one\n', ['two\n']])
 })
 
-test.serial('by default each key gets a new file in the configuration directory, and is printed only if that cannot be written', (t) => {
-  const { dir, printed, save } = setUp(t)
-  save('one', undefined, true)
-  save('two')
-  const read = (name: string): string => readFileSync(join(dir, 'shoal/backup-keys', name), 'utf8')
-  t.deepEqual([read('main.key'), read('main-2.key'), printed], ['one\n', 'two\n', []])
-  process.env.DOCKER_CONFIG = '/dev/null'
-  save('three', undefined, true)
-  t.is(printed.at(-1), 'three\n')
-})
+test.serial(
+  'by default each key gets a new file in the configuration directory, and is printed only if that cannot be written',
+  (t) => {
+    const { dir, printed, save } = setUp(t)
+    save('one', undefined, true)
+    save('two')
+    const read = (name: string): string => readFileSync(join(dir, 'shoal/backup-keys', name), 'utf8')
+    t.deepEqual([read('main.key'), read('main-2.key'), printed], ['one\n', 'two\n', []])
+    process.env.DOCKER_CONFIG = '/dev/null'
+    save('three', undefined, true)
+    t.is(printed.at(-1), 'three\n')
+  },
+)
 
 test.serial("--output refuses a project's directory, also below it and through a link", (t) => {
   const { dir } = setUp(t)

@@ -349,6 +349,9 @@ test.serial('two managers of which one has another address after a restart find 
   inLab(t, async (lab) => {
     const [stays, moves] = (await lab.cluster(2)) as [TestManager, TestManager]
     const old = moves.address
+    // With a further entry, both have stored that the second one's promotion is committed.
+    await write(await lab.leader(), 'w')
+    await until('both have it', () => has(stays, ['w']) && has(moves, ['w']))
     await Promise.all([stays.stop(), moves.stop()])
     await moves.move()
     t.not(moves.address, old)
